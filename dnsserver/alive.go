@@ -15,7 +15,7 @@ import (
 const (
 	// probeTimeout bounds the server's query to itself.
 	probeTimeout = 2 * time.Second
-	// progressWindow is the longest time between two calls of Alive for which the clients' queries count.
+	// progressWindow is the longest time between two calls of Alive for which answered client queries count as progress.
 	progressWindow = 10 * time.Second
 )
 
@@ -29,14 +29,14 @@ type probe struct {
 	at      time.Time
 }
 
-// newProbeQuery returns a message that no client can guess. It takes the way of any query through the socket, the reader, the
+// newProbeQuery returns a message that no client can guess. Like any other query, it passes through the socket, the reader, the
 // queue and a worker. The worker sends it back, and leaves it out of logs and metrics.
 func newProbeQuery() []byte { return append(make([]byte, headerLen), rand.Text()...) }
 
 // Alive returns an error if the server hangs: it has answered nobody since the last call, and does not answer its own query.
 //
-// A query that cannot be sent, or that has never been answered, proves nothing. A lost address or a firewall would otherwise have
-// a healthy agent restarted again and again.
+// A query that cannot be sent, or that has never been answered, proves nothing.
+// Otherwise a lost address or a firewall would cause a healthy agent to be restarted repeatedly.
 func (s *Server) Alive(ctx context.Context) error {
 	handled := s.count.handled()
 	if !s.serving() || (s.probe.progressed(handled) && s.probe.worked.Load()) {
@@ -71,7 +71,7 @@ func (p *probe) progressed(handled uint64) bool {
 	return ok
 }
 
-// ProbeAddr returns an address of the server, on loopback if it has one.
+// ProbeAddr returns an address of the server, preferring a loopback address.
 func (s *Server) ProbeAddr() netip.AddrPort {
 	addrs := s.Addrs()
 	if len(addrs) == 0 {

@@ -69,8 +69,7 @@ type Limits struct {
 	LogPanicInterval time.Duration // log at most one stack trace per interval
 }
 
-// connParts caps the connections on each listening address at 1/connParts of the process's
-// file descriptor limit.
+// connParts caps the connections on each listening address at the process's file descriptor limit divided by connParts.
 const connParts = 16
 
 func DefaultConfig() Config {

@@ -70,7 +70,7 @@ func (p *packed) find(key []byte) *fastpath.Entry {
 	return probe[0].Entry
 }
 
-// away returns the client's place if it has another home or gets WAN addresses, and nil otherwise.
+// away returns the client's place if the client has a different home datacenter or gets WAN addresses, and nil otherwise.
 func (p *packed) away(q *fastpath.Query, from client) *clientnet.Place {
 	if networks := p.zone.Networks(); networks.AnyAway() {
 		if place := networks.Find(fastClientOf(q, from)); place.Away() {
@@ -82,8 +82,9 @@ func (p *packed) away(q *fastpath.Query, from client) *clientnet.Place {
 
 // forLocality returns the table entry for the client's place. e is the entry stored under the query's key, and may be nil.
 //
-// Most answers are the same for all clients, so e is returned as is. If e is a fastpath.Signpost, or the client is away,
-// forLocality looks up the place's own entry. An outdated signpost is harmless, because callers validate the returned entry.
+// Most answers are the same for all clients, so e is returned as is.
+// If e is a fastpath.Signpost, or packed.away returns a place for the client, forLocality looks up the place's own entry.
+// An outdated signpost is harmless, because callers validate the returned entry.
 // localityBits is the client subnet scope, if the query has a subnet and the answer may depend on the place.
 func (p *packed) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	networks := p.zone.Networks()

@@ -199,7 +199,7 @@ func (c *responder) seed(a fastpath.Answer, q *fastpath.Query, from client) uint
 	return rand.Uint64()
 }
 
-// lacks reports whether q is for a service or node that the local datacenter, or the client's home, is known not to have.
+// lacks reports whether q is for a service or node that the local datacenter, or the client's home datacenter, is known not to have.
 func (c *responder) lacks(q *fastpath.Query, from client) bool {
 	if q.Type == typeAXFR || (c.own.Session == 0 && !c.own.Stale) {
 		return false

@@ -49,7 +49,8 @@ func (x *resolution) route(ctx context.Context, a *authdns.Reply) recurse.Route 
 	if a.Via.Zone == "" {
 		return recurse.Route{}
 	}
-	// The agent itself asks these servers, and all clients share their answers, so the client's home does not select them.
+	// The agent itself asks these servers, and all clients share their answers, so the client's home datacenter must not affect which
+	// servers are chosen.
 	defer func(client *live) { x.live = client }(x.live)
 	x.live = x.live.with(x.live.zone.ForAgent())
 	f := &serverFinder{resolution: x, route: recurse.Route{Zone: a.Via.Zone}}

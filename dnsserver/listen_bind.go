@@ -33,7 +33,7 @@ func (l *listener) closeUDP() (err error) {
 	return err
 }
 
-// A port that is in use is tried bindTries times if the system has chosen it, or if systemd may not have closed it yet.
+// Binding a port that is in use is attempted bindTries times if the system chose the port, or if systemd may not have closed it yet.
 const (
 	bindTries = 100
 	bindPause = 10 * time.Millisecond
@@ -47,7 +47,7 @@ type binder struct {
 	inherited bool // a socket has come from the store
 }
 
-// bindAll opens all sockets or none, and reports whether queries may be waiting in them. The caller holds s.mu.
+// bindAll opens either all sockets or none, and reports whether queries may already be queued on them. The caller holds s.mu.
 func (s *Server) bindAll(ctx context.Context, cfg *Config) (inherited bool, _ error) {
 	endpoints := cfg.endpoints(runtime.GOMAXPROCS(0))
 	var names []string
@@ -112,8 +112,8 @@ func (b *binder) listen(ctx context.Context, e endpoint) (*listener, error) {
 	return l, nil
 }
 
-// listenUDP opens the nth socket of an address. The first gets SO_REUSEPORT only after it is bound. A port that another process
-// holds is therefore an error, even if that process would share it.
+// listenUDP opens the nth socket of an address. SO_REUSEPORT is set on the first socket only after it is bound.
+// Binding therefore fails if another process is using the port, even if that process allows sharing.
 func (b *binder) listenUDP(ctx context.Context, e endpoint, port uint16, n int) (*udp.Socket, error) {
 	packets, err := storedOrNew(b, e.name(n), net.FilePacketConn, func() (net.PacketConn, error) {
 		return e.options(n > 1).ListenPacket(ctx, "udp"+e.family, netip.AddrPortFrom(e.addr.Addr(), port).String())
@@ -145,7 +145,7 @@ func (e endpoint) options(reusePort bool) *net.ListenConfig {
 	}}
 }
 
-// storedOrNew returns the stored socket with that name. If there is none, it binds and stores one.
+// storedOrNew returns the stored socket with the given name. If there is no such socket, it binds and stores a new one.
 func storedOrNew[S io.Closer](b *binder, name string, fromFile func(*os.File) (S, error), bind func() (S, error)) (socket S, _ error) {
 	f, err := b.store.Get(name)
 	if err != nil {

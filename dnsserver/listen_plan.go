@@ -25,7 +25,7 @@ type endpoint struct {
 	udp    int    // the number of UDP sockets; 0 for DNS over TLS
 }
 
-// name returns the name of a socket in the descriptor store. Socket 0 is the one for TCP.
+// name returns the name of a socket in the descriptor store. Socket 0 is the TCP socket.
 func (e endpoint) name(socket int) string {
 	return strings.ReplaceAll(fmt.Sprintf("dns%s-%s-%d", e.family, e.addr, socket), ":", "_")
 }
@@ -57,7 +57,7 @@ func (c *Config) validateSockets(bad func(key, format string, args ...any)) {
 	}
 }
 
-// endpoints returns what a machine with that many CPUs listens on.
+// endpoints returns the endpoints to listen on, given the machine's number of CPUs.
 func (c *Config) endpoints(cpus int) []endpoint {
 	all := c.withShared(c.Addrs)
 	for i, e := range all {
@@ -70,7 +70,8 @@ func (c *Config) endpoints(cpus int) []endpoint {
 	return append(all, c.withShared(c.TLSAddrs)...)
 }
 
-// withShared returns addrs, and at their port the shared addresses that they do not cover.
+// withShared returns addrs plus any shared addresses that addrs do not already cover.
+// The added addresses use the port of the first address.
 func (c *Config) withShared(addrs []string) (all []endpoint) {
 	shared := c.Shared()
 	add := func(a netip.AddrPort) {

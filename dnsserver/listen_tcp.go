@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// maxTCPQuery is the maximum length of a query over TCP. Even a query with a 255-byte name and
-	// every defined EDNS option is far shorter. Only an update, or a Kerberos ticket for a forwarded zone, may be longer.
+	// maxTCPQuery is the maximum length of a query over TCP.
+	// Even a query with a 255-byte name and every defined EDNS option is far shorter.
+	// Only an update, or a query that carries a Kerberos ticket for a forwarded zone, may be longer.
 	maxTCPQuery = 4096
 	// maxPipelined is the maximum number of concurrent slow-path queries per connection.
 	maxPipelined = 32
@@ -245,7 +246,7 @@ func (s *Server) arm(c net.Conn, idle time.Duration) bool {
 	return c.SetReadDeadline(time.Now().Add(idle)) == nil
 }
 
-// hasQuery reports whether the buffer has another complete query.
+// hasQuery reports whether the buffer contains another complete query.
 func hasQuery(r *bufio.Reader) bool {
 	if r.Buffered() < lengthLen {
 		return false

@@ -11,15 +11,15 @@ import (
 	"consul.internal/view"
 )
 
-// This file keeps the server in step with the config entry client-networks, which arrives with the list of DNS zones.
+// This file keeps the server in sync with the client-networks config entry, which arrives with the list of DNS zones.
 
-// entryNetworks holds the networks of the config entry from which a live was compiled.
+// entryNetworks holds the networks of the config entry from which a live value was compiled.
 type entryNetworks struct {
 	list    []clientnet.Network
 	checked atomic.Uint64 // the version of the view in which the entry last had these networks
 }
 
-// current returns s.live, after it has applied any change of the config entry.
+// current applies any change of the client-networks config entry and then returns s.live.
 func (s *Server) current() *live {
 	if s.fast == nil {
 		return s.live.Load()
@@ -29,7 +29,7 @@ func (s *Server) current() *live {
 }
 
 // updated returns old, or its replacement if the config entry has changed. own is the state of the local datacenter's view. A
-// replacement has no packed answers, because those are keyed by the numbers of the old networks.
+// replacement has no packed answers, because the existing answers are keyed by the old networks' numbers.
 func (s *Server) updated(old *live, own *view.Validity) *live {
 	version := uint64(s.fast.routing.changes.Load()+1)<<32 | uint64(uint32(own.Stamp(false)))
 	if old.entry.checked.Load() == version {
@@ -50,7 +50,7 @@ func (s *Server) updated(old *live, own *view.Validity) *live {
 	return next
 }
 
-// with returns l, or a copy of it that answers from another zone.
+// with returns l, or a copy of it that answers from the given zone.
 func (l *live) with(z *authdns.Zone) *live {
 	if z == l.zone {
 		return l
@@ -60,8 +60,8 @@ func (l *live) with(z *authdns.Zone) *live {
 	return &other
 }
 
-// variesByHome reports whether a client with another home might get the agent's own records in place of the forwarded reply r. Such
-// records can be in that home's catalog, or in a user's DNS zone for that home only.
+// variesByHome reports whether a client with a different home datacenter might get the agent's own records instead of the forwarded reply
+// r. Such records can come from that datacenter's catalog, or be specific to that datacenter in a user's DNS zone.
 func (l *live) variesByHome(r *dns.Msg) bool {
 	if !l.zone.Networks().AnyAway() {
 		return false

@@ -32,7 +32,7 @@ type counters struct {
 	rcodes         [maxRcode]atomic.Uint64
 }
 
-// handled grows with each message that the server answers, or leaves unanswered on purpose.
+// handled returns a count that increases with each message that the server answers or deliberately ignores.
 func (c *counters) handled() uint64 {
 	n := c.ignored.Load() + c.limited.Load()
 	for i := range c.rcodes {

@@ -92,7 +92,7 @@ type guards struct {
 
 const cookieSecretLen = 16
 
-// NeedsCookieSecret reports whether clients of a shared address are likely to get cookies that only this agent accepts.
+// NeedsCookieSecret reports whether clients of a shared address are likely to get cookies that no other agent accepts.
 func (c *Config) NeedsCookieSecret() bool {
 	g := guards{private: recurse.PrivateRanges()}
 	return c.CookieSecret == "" && slices.ContainsFunc(c.Shared(), func(a netip.Addr) bool {

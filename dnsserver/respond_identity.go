@@ -6,7 +6,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// identity returns the name by which a client can tell the agents behind a shared address apart, or "".
+// identity returns the name that lets a client distinguish the agents behind a shared address, or "".
 func (s *Server) identity(req *request) string {
 	const maxText = 255 // of a TXT string
 	cfg := &req.live.cfg

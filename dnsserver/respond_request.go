@@ -27,7 +27,7 @@ type client struct {
 	trace  *stepTrace // collects the lookups for an explanation; optional
 }
 
-// request is one message on its way through the slow path. Server.handle creates it, and the stages fill it in.
+// request is one message being processed on the slow path. Server.handle creates it, and the stages fill it in.
 //
 // A request stays on the stack unless a pointer to it is stored. Code that runs in another goroutine copies the fields that it needs.
 type request struct {
@@ -68,8 +68,8 @@ func (s *Server) decode(req *request) bool {
 	return true
 }
 
-// plausible reports whether the sections of a query have valid counts: one question and at most
-// the SOA record of an IXFR query, an OPT and a TSIG record.
+// plausible reports whether a query's section counts are valid: one question, optionally followed by an IXFR query's SOA record, an OPT
+// record and a TSIG record.
 func plausible(query []byte) bool {
 	count := func(at int) uint16 { return binary.BigEndian.Uint16(query[at:]) }
 	return count(4) == 1 && count(6) <= 1 && count(8) <= 1 && count(10) <= 2

@@ -60,7 +60,7 @@ type Deps struct {
 	Caller rpc.Caller
 	// Audit records DNS updates. It is nil unless audit.enabled is set.
 	Audit *audit.Log
-	// Sockets keeps the sockets open over a restart. It is nil without systemd.
+	// Sockets keeps the sockets open across a restart. It is nil without systemd.
 	Sockets *fdstore.Store
 	// Loaded reports whether Source knows the local datacenter's names. It is required with Sockets.
 	Loaded func() bool
@@ -230,11 +230,11 @@ func (s *Server) startReaders() {
 	}
 }
 
-// Nobody reads the stored sockets between two processes. These two limits keep that time below a client's timeout of 2 s.
+// During a restart, no process reads the stored sockets. These two limits keep that time below a client's timeout of 2 s.
 const (
 	// restartDrain replaces Limits.DrainTimeout.
 	restartDrain = 500 * time.Millisecond
-	// maxLoadWait is how long the new process leaves the waiting queries alone, because it might answer them with SERVFAIL.
+	// maxLoadWait is how long the new process may delay reading the queued queries, to avoid answering them with SERVFAIL.
 	maxLoadWait = 700 * time.Millisecond
 )
 

@@ -114,7 +114,7 @@ func (p *AgentPool) Local() AgentMember { return ReadAgent(p.Pool.Local()) }
 // Searching reports whether the initial retry_join is still in progress; Joiner.Searching has the details.
 func (p *AgentPool) Searching() bool { return p.joiner.Searching() }
 
-// JoinAddresses returns what retry_join has resolved to in the last attempt to join.
+// JoinAddresses returns the addresses that retry_join resolved to in the last join attempt.
 func (p *AgentPool) JoinAddresses() []netip.AddrPort {
 	if addrs := p.joiner.resolved.Load(); addrs != nil {
 		return *addrs

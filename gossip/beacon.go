@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// beaconPrefix begins a beacon: a packet on the gossip port that bypasses the pool and its keys, so that it reaches an agent whose
-// keys the sender lacks. Its content must therefore be public, and signed. No packet of memberlist begins with this letter.
+// beaconPrefix is the prefix of a beacon.
+// A beacon is a packet on the gossip port that bypasses the pool and its keys, so that it reaches an agent whose keys the sender lacks.
+// Its content must therefore be public, and signed. No memberlist packet begins with the same byte.
 const beaconPrefix = "consul-beacon "
 
 // SendBeacon sends payload to the Deps.Beacon of the agent at a gossip address. The packet may be lost.

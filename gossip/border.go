@@ -24,7 +24,7 @@ type Border struct {
 
 type BorderDeps struct {
 	IsBranch func(datacenter string) bool
-	// UsedOutside reports whether a server of another datacenter than the given one has a node ID.
+	// UsedOutside reports whether a node ID is used by a server outside the given datacenter.
 	UsedOutside func(datacenter, id string) bool
 	// Send sends a packet to a member, which may be this server. It must not block.
 	Send func(to netip.AddrPort, packet []byte)
@@ -44,7 +44,7 @@ func (p *Pool) NewBorder(deps BorderDeps) *Border {
 	return &Border{pool: p, keys: p.transport.verifier, deps: deps, local: p.Local(), filters: map[string]*branchFilter{}}
 }
 
-// Export turns a packet of the pool into a message for a link. It returns nil if there is nothing to send.
+// Export converts a gossip packet into a message for a link. It returns nil if there is nothing to send.
 func (b *Border) Export(to Neighbor, packet []byte) []byte {
 	plain, err := b.keys.decryptPacket(packet)
 	if err != nil {
@@ -57,7 +57,7 @@ func (b *Border) Export(to Neighbor, packet []byte) []byte {
 	return msg
 }
 
-// Import turns a message from a link into a packet of the pool. It returns nil if there is nothing to deliver.
+// Import converts a message from a link into a gossip packet. It returns nil if there is nothing to deliver.
 func (b *Border) Import(from Neighbor, msg []byte) []byte {
 	if f := b.filter(from.Datacenter); f != nil {
 		msg = f.importPacket(from, msg)
@@ -74,7 +74,7 @@ func (b *Border) seal(msg []byte) []byte {
 	return gcm.Seal(slices.Concat(b.keys.header, []byte{payloadVersion}), nil, msg, []byte(b.keys.label))
 }
 
-// send sends a message to a member that need not be the receiver of the packet that caused it.
+// send sends a message to a member that may differ from the recipient of the packet that triggered the message.
 func (b *Border) send(to netip.AddrPort, msg []byte) {
 	if packet := b.seal(msg); packet != nil {
 		b.deps.Send(to, packet)
@@ -96,8 +96,8 @@ func (b *Border) filter(datacenter string) *branchFilter {
 	return b.filters[datacenter]
 }
 
-// maxClockStep is how far branches can advance a Lamport clock in a second. It is far below the 512 steps after which serf takes an
-// event for too old.
+// maxClockStep is how far branches can advance a Lamport clock in a second.
+// It is far below the 512 steps after which serf considers an event too old.
 const maxClockStep = 64
 
 // lamportTimes are the latest Lamport times that a branch may use.

@@ -14,13 +14,13 @@ var (
 	errBorder     = errors.New("the gossip message may not cross the link with a branch: compare the versions of both servers")
 )
 
-// borderConn makes a stream of a link look like an encrypted stream of the pool. The link carries one message in each direction,
-// behind a length of four bytes.
+// borderConn makes a stream on a link look like an encrypted gossip stream.
+// The link carries one message in each direction, with a four-byte length prefix.
 type borderConn struct {
 	net.Conn
 	border *Border
 	peer   Neighbor
-	// The pool's label begins what the dialer sends, so one of these is empty.
+	// Only the dialer's data starts with the pool's label, so one of these fields is empty.
 	readLabel, writeLabel []byte
 
 	in  *bytes.Reader // nil until the first Read
@@ -48,14 +48,14 @@ func (c *borderConn) Read(p []byte) (int, error) {
 	if c.in.Len() > 0 {
 		return c.in.Read(p)
 	}
-	// Wait for the end of the stream: a server that forwards it would take an early io.EOF as a reason to drop the reply.
+	// Wait for the end of the stream: a server that forwards it would drop the reply after an early io.EOF.
 	if _, err := c.Conn.Read(make([]byte, 1)); err != nil {
 		return 0, err
 	}
 	return 0, errBorder
 }
 
-// receive reads the message from the link, and returns it as the pool expects it.
+// receive reads the message from the link, and returns it in the form that the pool expects.
 func (c *borderConn) receive() ([]byte, error) {
 	f := c.border.filter(c.peer.Datacenter)
 	if f != nil {

@@ -23,7 +23,7 @@ const (
 )
 
 // branchFilter is a hub's allow-list for the gossip with one branch. It decodes each message from the branch and re-encodes it, so
-// that no member can read more into the message than the filter has seen. It drops compressed messages, which no agent sends.
+// that no member can decode anything from the message that the filter has not seen. It drops compressed messages, which no agent sends.
 type branchFilter struct {
 	*Border
 	datacenter string
@@ -39,7 +39,7 @@ type branchFilter struct {
 }
 
 // exportPacket returns the messages of a packet that may go to the branch. Queries, their responses and relays can contain gossip
-// keys, so they are not among them.
+// keys, so they are omitted.
 func (f *branchFilter) exportPacket(packet []byte) []byte {
 	var out [][]byte
 	for _, msg := range splitPacket(packet) {
@@ -61,12 +61,12 @@ func (f *branchFilter) exportPacket(packet []byte) []byte {
 	return joinPacket(out)
 }
 
-// exportsStream reports whether the message of a stream may go to a branch.
+// exportsStream reports whether a stream message may be sent to a branch.
 func exportsStream(msg []byte) bool {
 	return len(msg) > 0 && slices.Contains([]byte{wirePing, wireAck, wirePushPull, wireError}, msg[0])
 }
 
-// importPacket returns what counts of a packet from the branch. Only the first message may be a probe, as in memberlist's own
+// importPacket returns the accepted part of a packet from the branch. Only the first message may be a probe, as in memberlist's own
 // packets, so that one packet cannot cause many answers.
 func (f *branchFilter) importPacket(from Neighbor, packet []byte) []byte {
 	var out [][]byte
@@ -91,7 +91,7 @@ func (f *branchFilter) importPacket(from Neighbor, packet []byte) []byte {
 	return joinPacket(out)
 }
 
-// importStream returns what counts of a stream's message from the branch, or nil.
+// importStream returns the accepted part of a stream message from the branch, or nil.
 func (f *branchFilter) importStream(from Neighbor, msg []byte) []byte {
 	var ack ackMessage
 	switch {
@@ -126,7 +126,7 @@ func (f *branchFilter) importSuspect(msg []byte) []byte {
 	return nil
 }
 
-// importIntent filters a join or leave message of serf. A leave loses its order to prune.
+// importIntent filters a serf join or leave message. It clears the prune flag of a leave message.
 func (f *branchFilter) importIntent(msg []byte) []byte {
 	var in intent
 	if !decode(msg[1:], &in) || !f.reserve(in.Node) {
@@ -161,7 +161,8 @@ func (f *branchFilter) importState(body []byte) []byte {
 	return slices.Concat(pack(wirePushPull, stateHeader{len(nodes), len(state), in.Join}), slices.Concat(nodes...), state)
 }
 
-// importSerfState keeps the event clock although it drops the events: a branch whose clock is ahead would ignore the pool's events.
+// importSerfState filters serf's part of a state exchange.
+// It drops the events but keeps the event clock, because a branch whose clock is ahead would ignore the pool's events.
 func (f *branchFilter) importSerfState(msg []byte) []byte {
 	var in serfState
 	if len(msg) == 0 || len(msg) > maxSerfState || !decode(msg[1:], &in) {
@@ -182,7 +183,7 @@ func (f *branchFilter) importSerfState(msg []byte) []byte {
 	return pack(msgPushPull, out)
 }
 
-// admits reports whether n describes a server that the branch may have. Wrong tags cannot be corrected instead, because a member
+// admits reports whether n describes a server that the branch may have. Wrong tags must be rejected rather than corrected, because a member
 // refutes every message about itself whose tags differ from its own.
 func (f *branchFilter) admits(name string, n nodeMessage) bool {
 	if !f.owns(name) || !f.compatible(n.Vsn) {
@@ -203,7 +204,7 @@ func (f *branchFilter) admits(name string, n nodeMessage) bool {
 	return !f.deps.UsedOutside(f.datacenter, s.ID) && f.reserve(name)
 }
 
-// compatible reports whether a member speaks this server's versions of the protocols. A single member that does not would make
+// compatible reports whether a member supports this server's protocol versions. A single incompatible member would make
 // memberlist refuse all state exchanges in the pool.
 func (f *branchFilter) compatible(v []byte) bool {
 	p, d := f.local.ProtocolCur, f.local.DelegateCur
@@ -219,7 +220,7 @@ func (f *branchFilter) owns(name string) bool {
 	return strings.HasSuffix(name, "."+f.datacenter) && ValidName(name) == nil
 }
 
-// reserve counts a name towards maxBranchMembers. It returns false if the name is not the branch's, or is one too many.
+// reserve counts a name towards maxBranchMembers. It returns false if the name does not belong to the branch, or would exceed the limit.
 func (f *branchFilter) reserve(name string) bool {
 	if !f.owns(name) {
 		return false

@@ -11,10 +11,11 @@ import (
 const (
 	// maxBranchProbes is how many probes of a branch's servers can wait for their answers.
 	maxBranchProbes = 128
-	// challengePause is the period in which a member is challenged at most once for each branch. A refutation worsens the member's
-	// health score, and its successful probes must have time to restore that.
+	// challengePause is the minimum interval between challenges of one member on behalf of one branch.
+	// A refutation worsens the member's health score, and successful probes need time to restore the score.
 	challengePause = 5 * time.Second
-	// maxDistance is the largest accepted part of a branch's coordinate, in seconds. A prober moves its own coordinate by it.
+	// maxDistance is the largest accepted component of a branch's coordinate, in seconds.
+	// A prober uses that coordinate to adjust its own.
 	maxDistance = 10
 )
 
@@ -25,8 +26,8 @@ type openProbe struct {
 	expires        time.Time
 }
 
-// exportPing gives a probe a new number, and asks for the answer at this server. An ack has only a number that is easy to guess, so
-// a branch that could send acks freely could answer for a dead member.
+// exportPing renumbers a probe and directs the ack to this server.
+// An ack contains only an easily guessed number, so a branch that could send acks freely could answer for a dead member.
 func (f *branchFilter) exportPing(msg []byte) []byte {
 	var in pingMessage
 	if !decode(msg[1:], &in) || !f.owns(in.Node) {
@@ -55,7 +56,7 @@ func (f *branchFilter) returnAck(msg []byte) {
 	}
 }
 
-// importCoordinate returns the payload of an ack, or nil if it is no plausible coordinate.
+// importCoordinate returns the payload of an ack, or nil if it is not a plausible coordinate.
 func importCoordinate(payload []byte) []byte {
 	var c coordinate.Coordinate
 	if len(payload) == 0 || !decode(payload[1:], &c) || !c.IsValid() || c.Error < 0 {
@@ -89,8 +90,9 @@ func (f *branchFilter) importPing(from Neighbor, msg []byte) []byte {
 // challenge tells a live member, and nobody else, that it is suspected. The member refutes that with a higher incarnation, and only
 // such a message corrects a branch that has wrongly declared the member dead.
 //
-// A member whose incarnation has overflowed could refute nothing any more. The limit against that is the Unix time, because it keeps
-// growing: one branch could drive a member beyond a fixed limit, and so keep the other branches from challenging it.
+// A member whose incarnation has overflowed could no longer refute anything.
+// To prevent that, the incarnation is limited to the Unix time. The limit must keep growing, because one branch could drive a member
+// beyond a fixed limit, and so keep the other branches from challenging it.
 func (f *branchFilter) challenge(name string, incarnation uint32) {
 	m, _ := f.member(name)
 	if m.status == StatusAlive && int64(incarnation) <= time.Now().Unix() && f.challengeDue(name) {
@@ -109,7 +111,7 @@ func (f *branchFilter) challengeDue(name string) bool {
 	return due
 }
 
-// hasRestarted reports whether n describes another run of a member than the current one. A new run counts its incarnations from 1,
+// hasRestarted reports whether n describes a run of a member other than its current run. A new run counts its incarnations from 1,
 // so the branch may be ignoring it.
 func (b *Border) hasRestarted(n nodeMessage) bool {
 	m, known := b.member(n.Name)

@@ -65,8 +65,7 @@ type Config struct {
 	SnapshotPath     string // optional file that persists the known members across restarts
 	FailedPath       string // optional file that persists the failed members while no other member is alive
 	RejoinAfterLeave bool   // rejoin the snapshot's members even after a graceful leave
-	// ReconnectTimeout is the time after which a failed member is forgotten, unless its tags say
-	// otherwise (TagReconnect).
+	// ReconnectTimeout is the time after which a failed member is forgotten, unless the member overrides it with TagReconnect.
 	ReconnectTimeout time.Duration
 	TombstoneTimeout time.Duration
 	AllowedCIDRs     []netip.Prefix   // allowed addresses of members; empty allows all
@@ -208,8 +207,8 @@ type Deps struct {
 	Unsynced func() bool
 	// Sync is called when another member calls Pool.AskToSync for this one. It must not block. LAN pool only.
 	Sync func()
-	// Beacon gets what anybody sends with Pool.SendBeacon, unverified. It must not block. LAN pool only.
+	// Beacon receives the unverified payloads that any host sends with Pool.SendBeacon. It must not block. LAN pool only.
 	Beacon func(payload []byte)
-	// Requests has the handlers for Pool.Request, by name. LAN pool only.
+	// Requests holds the handlers for Pool.Request, by name. LAN pool only.
 	Requests map[string]func(payload []byte)
 }

@@ -28,7 +28,7 @@ const (
 	TagOrigin  = "origin"
 )
 
-// TagChosen is the tag in which a server of the WAN pool says which cluster it takes for another datacenter; see package wan.
+// TagChosen is the tag in which a server of the WAN pool announces which cluster it has chosen for another datacenter; see package wan.
 const TagChosen = "chosen"
 
 // Identity is the information that this agent advertises to other members in its tags.

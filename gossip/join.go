@@ -70,8 +70,8 @@ type Search struct {
 	// Thorough makes the Joiner exchange state with a few more members after the first successful join; Pool.ExchangeWithOthers
 	// explains why.
 	Thorough bool
-	// Eager keeps the interval short for an agent that has lost its pool. A single server that has left knows no member when it
-	// returns, so the names of its client agents are stale until their next attempt.
+	// Eager keeps the interval short for an agent that has lost its pool. A single server that has left knows no members when it returns,
+	// so its client agents serve stale names until their next join attempt.
 	Eager bool
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// joinStream is the connection of a join. It gives up early on a frozen peer, whose kernel accepts the connection. serf runs one
+// joinStream is the connection of a join. It gives up early on a frozen peer, whose kernel still accepts the connection. serf runs one
 // join at a time, so such a peer would block all other joins for the stream timeout.
 type joinStream struct {
 	net.Conn
@@ -22,7 +22,7 @@ func (c *joinStream) Read(b []byte) (int, error) {
 		return c.Conn.Read(b)
 	}
 	c.started = true
-	// A deadline can be set unless the connection is closed, and Read reports that.
+	// Setting a deadline fails only if the connection is closed, which Read will report.
 	_ = c.SetReadDeadline(time.Now().Add(c.patience))
 	n, err := c.Conn.Read(b)
 	_ = c.SetReadDeadline(c.deadline)

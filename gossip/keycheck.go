@@ -10,11 +10,11 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// keyChecks is how often FindOtherKeys asks each member, in case packets are lost.
+// keyChecks is how many times FindOtherKeys asks each member, in case packets are lost.
 const keyChecks = 3
 
-// FindOtherKeys returns those of the named members whose ManagedKeys differ from this member's. Only such members reply, so
-// one that is down, or that lacks the key in use, is not found.
+// FindOtherKeys returns the named members whose ManagedKeys differ from this member's.
+// Only such members reply, so a member that is down, or that lacks the key in use, is not found.
 func (p *Pool) FindOtherKeys(ctx context.Context, names []string) []string {
 	if p.usable() != nil || p.prober.keys == nil {
 		return nil
@@ -41,7 +41,8 @@ func (p *Pool) FindOtherKeys(ctx context.Context, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !replied[name].Load() })
 }
 
-// digest identifies the keys, and which of them encrypts. It does not reveal a new key to a member that has only an old one.
+// digest returns a hash that identifies the keys and the primary key among them.
+// It does not reveal a new key to a member that has only an old key.
 func (m *ManagedKeys) digest() []byte {
 	keys := slices.Clone(m.ring.GetKeys())
 	slices.SortFunc(keys[min(1, len(keys)):], bytes.Compare)

@@ -14,7 +14,7 @@ import (
 // them. The zero value has no keys.
 type ManagedKeys struct{ ring memberlist.Keyring }
 
-// Set replaces the keys, also in an open pool. The first key encrypts. Set must not be called concurrently.
+// Set replaces the keys, even while the pool is open. The first key is used for encryption. Set must not be called concurrently.
 func (m *ManagedKeys) Set(texts []string) error {
 	keys, err := parseKeys(texts)
 	if err != nil || len(keys) == 0 || slices.EqualFunc(keys, m.ring.GetKeys(), bytes.Equal) {
@@ -34,8 +34,9 @@ func (m *ManagedKeys) Set(texts []string) error {
 	return errors.Join(errs...)
 }
 
-// mayBeKeyQuery reports whether serf could take a message for a keyring operation. serf's decoder also reads a query from an array,
-// where the name has no label, so only a map can be cleared.
+// mayBeKeyQuery reports whether serf could interpret a message as a keyring operation.
+// serf's decoder also accepts a query encoded as an array, in which the name field is unlabeled.
+// Only a message encoded as a map can therefore be ruled out.
 func mayBeKeyQuery(buf []byte) bool {
 	const fixMap, typeMask = 0x80, 0xf0 // MessagePack
 	if buf[0] != msgQuery {

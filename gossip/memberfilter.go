@@ -56,9 +56,9 @@ type memberFilter struct {
 	byID   map[string]string // node ID to name
 	self   int64             // latest start time seen in gossip about this node
 	logged map[string]time.Time
-	// contests has only names that byName has too.
+	// Every key of contests is also a key of byName.
 	contests map[string]contest
-	// twin is the last address at which a process with this node's ID has taken its name.
+	// twin is the last address at which a process with this node's ID has claimed this node's name.
 	twin netip.AddrPort
 }
 

@@ -124,8 +124,8 @@ func (p *pace) stop() {
 	p.set(alone)
 }
 
-// release stops the tickers for good. A reset after memberlist's shutdown starts a ticker again, and a test that then skips a year
-// of fake time never ends.
+// release stops the tickers permanently.
+// Otherwise a reset after memberlist's shutdown would restart a ticker, and a test that then skips a year of fake time would never end.
 func (p *pace) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

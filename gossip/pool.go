@@ -366,7 +366,7 @@ func (p *Pool) reconcile(announced map[string]Status) {
 	p.filter.prune(now)
 }
 
-// defendAddress calls reannounce whenever gossip has another address for this node. It makes one call at a time, because a twin
+// defendAddress calls reannounce whenever gossip reports a different address for this node. It makes one call at a time, because a twin
 // causes such gossip faster than an announcement can be sent, and Close waits for every call.
 func (p *Pool) defendAddress() {
 	for {

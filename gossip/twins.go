@@ -10,7 +10,7 @@ import (
 
 // Two processes that claim one member's name are twins, such as a machine and its clone. With the same node ID, each takes the
 // name back as soon as it hears of the other, so the member moves between two addresses every few seconds. With different IDs the
-// first keeps the name, and the other claims it at each attempt to join. A single claim is a move or a replaced machine, so twins
+// first keeps the name, and the second claims it on each join attempt. A single claim may just mean a moved or replaced machine, so twins
 // are reported only after twinClaims claims that concern the same two addresses.
 const (
 	twinClaims = 3
@@ -48,7 +48,7 @@ func (f *memberFilter) noteClaim(holder Member, claimant netip.AddrPort, silence
 	f.contests[holder.Name] = c
 }
 
-// Twins returns the other members whose name two running processes claim, sorted by name.
+// Twins returns the other members whose names are claimed by two running processes, sorted by name.
 func (p *Pool) Twins() (all []Twins) {
 	f := p.filter
 	f.mu.Lock()
@@ -63,8 +63,8 @@ func (p *Pool) Twins() (all []Twins) {
 	return all
 }
 
-// YieldToTwin gives this node's name up if a twin with the same node ID runs, and returns the twin's address. The caller must not
-// leave the pool then, because the leave would apply to the twin.
+// YieldToTwin gives up this node's name if a twin with the same node ID is running, and returns the twin's address.
+// In that case the caller must not leave the pool, because the leave would apply to the twin.
 func (p *Pool) YieldToTwin() (twin netip.AddrPort, ok bool) {
 	p.filter.mu.Lock()
 	twin = p.filter.twin

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Message types of memberlist's wire protocol, which it does not export. A wireUser message contains one of serf's.
+// Message types of memberlist's wire protocol, which it does not export. A wireUser message contains a serf message.
 const (
 	wirePing         = 0
 	wireIndirectPing = 1
@@ -46,7 +46,7 @@ type suspectMessage struct {
 	Node, From  string
 }
 
-// nodeMessage describes a member. An alive message has Node, and a state exchange has Name and State.
+// nodeMessage describes a member. An alive message sets Node, and a state exchange sets Name and State.
 type nodeMessage struct {
 	Node, Name  string                   `codec:",omitempty"`
 	State       memberlist.NodeStateType `codec:",omitempty"`
@@ -70,14 +70,14 @@ type serfState struct {
 	LeftMembers                   []string
 }
 
-// pack is encode for the types of this file, which cannot fail.
+// pack is like encode, but for the types in this file, whose encoding cannot fail.
 func pack(kind byte, v any) []byte {
 	msg, _ := encode(kind, v)
 	return msg
 }
 
 // splitPacket returns the messages of a decrypted packet, each of at least two bytes. It unpacks only one level, because memberlist
-// nests no compound messages. It skips the checksum, because encryption or TLS has protected the packet.
+// never nests compound messages. It skips the checksum, because encryption or TLS has protected the packet.
 func splitPacket(packet []byte) (parts [][]byte) {
 	const checksumSize = 1 + 4
 	if len(packet) >= checksumSize && packet[0] == wireChecksum {

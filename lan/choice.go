@@ -103,8 +103,9 @@ func newClusterChooser(dataDir string, trusts func(name string) bool, log *zap.L
 
 // choose returns the ID of the cluster to use, or "" if no server has one yet.
 //
-// An enrolled agent chooses only among the servers that it trusts. A revoked server thus cannot hold it, even while that server runs,
-// and the server of a rebuild cannot attract it before the agent follows that rebuild.
+// An enrolled agent chooses only among the servers that it trusts.
+// The agent thus never stays with a revoked server, even if that server is still running.
+// Nor does it switch to a rebuilt site's server before it has accepted the rebuild.
 func (c *clusterChooser) choose(servers []Server) string {
 	was := c.current
 	if c.trusts != nil {

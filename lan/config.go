@@ -57,7 +57,7 @@ type Deps struct {
 	Unsynced func() bool
 	// Sync makes this agent compare its entries with the catalog; see gossip.Deps.
 	Sync func()
-	// Beacon gets the beacons that arrive at the gossip port; see gossip.Deps.
+	// Beacon receives the beacons that arrive at the gossip port; see gossip.Deps.
 	Beacon func(payload []byte)
 	// Requests holds the handlers for requests from other members; see gossip.Deps.Requests.
 	Requests map[string]func(payload []byte)

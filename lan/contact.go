@@ -18,8 +18,8 @@ const (
 	// interval is at least contactPerMember times the pool size, and is multiplied by contactSlower while gossip reaches another
 	// server.
 	contactPause, contactPerMember, contactSlower = time.Second, 2 * time.Millisecond, 10
-	// quickProbes is the number of first probes to which contactSlower does not apply. In a partition, gossip lists the other
-	// servers as alive for some seconds, and this one may be the only server that answers.
+	// quickProbes is the number of initial probes to which contactSlower does not apply. In a partition, gossip lists the other
+	// servers as alive for some seconds, and the probed server may be the only one that answers.
 	quickProbes = 5
 	// contactMemory is how long an unresponsive server is still probed after the gossip pool has dropped it.
 	contactMemory = time.Hour

@@ -98,7 +98,7 @@ func (p *Pool) SetCluster(id string) error {
 	return p.SetTags(identity.Tags())
 }
 
-// TagPings is the tag of an agent that answers the pings of servers; see rpc.PoolPing.
+// TagPings marks an agent that answers pings from servers; see rpc.PoolPing.
 const TagPings = "pings"
 
 // TagRestart is the tag of a member that is about to restart. Its value differs for each restart.

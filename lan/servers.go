@@ -23,7 +23,8 @@ type ServerListDeps struct {
 	// AddressLost reports whether the agent's advertised address has disappeared from this machine. If so, gossip failures do not
 	// point to a firewall.
 	AddressLost func() bool
-	// Trusts reports whether an enrolled agent knows the server with a name, and has not seen it revoked. It is nil without identity_dir.
+	// Trusts reports whether an enrolled agent knows the named server and has not learned of its revocation.
+	// It is nil without identity_dir.
 	Trusts func(name string) bool
 }
 

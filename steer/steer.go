@@ -103,7 +103,7 @@ func Choose(p Policy, targets []Target) Choice {
 	return c
 }
 
-// HasHealthy reports whether a healthy instance gets traffic that is neither drained nor in a lost datacenter.
+// HasHealthy reports whether traffic goes to a healthy instance that is neither drained nor in a lost datacenter.
 func (c *Choice) HasHealthy() bool {
 	return len(c.Used) > 0 && (c.Resort == ResortNone || (c.Resort == ResortBelow && !c.openLost))
 }

@@ -122,7 +122,7 @@ func InEffect(drains []*catalog.Drain, now time.Time, spelled bool) (active []*c
 	return active
 }
 
-// only returns t with the instances for which has is true.
+// only returns t restricted to the instances that satisfy the predicate.
 func (t Target) only(has func(*catalog.Instance) bool) Target {
 	t.Instances = slices.DeleteFunc(slices.Clone(t.Instances), func(i *catalog.Instance) bool { return !has(i) })
 	t.Others = slices.DeleteFunc(slices.Clone(t.Others), func(o Other) bool { return !has(o.Instance) })

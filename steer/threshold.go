@@ -8,10 +8,11 @@ import (
 
 // This file applies LastResortBelow, the panic threshold.
 //
-// When a check fails nearly everywhere, the few instances that pass it must not get the whole load. A level below the threshold
-// therefore passes a share on, as with SpillBelow. If no level that traffic can reach is at or above the threshold, the traffic is
-// divided again under ResortBelow. Each leg then uses its levels up to the first one that has a healthy instance, so the answer
-// never loses all healthy instances. The healthy instances of these levels share the traffic with those that LastResort allows.
+// When a check fails nearly everywhere, the few instances that pass it must not get the whole load.
+// A level below the threshold therefore passes on a share of its traffic, as with SpillBelow.
+// If no level that traffic can reach is at or above the threshold, the traffic is divided again under ResortBelow.
+// Each leg then uses its levels up to the first one that has a healthy instance, so the answer never loses all healthy instances.
+// The healthy instances of these levels share the traffic with those that LastResort allows.
 //
 // For example, take a threshold of 30 and 1 healthy instance of 10. If a failover target is healthy, it gets two thirds of the
 // traffic. Otherwise each of the ten instances gets a tenth.
@@ -24,7 +25,7 @@ func threshold(p *catalog.Policy) int {
 	return p.LastResortBelow
 }
 
-// applyThreshold changes c to ResortBelow if too few instances are healthy, and LastResort allows others.
+// applyThreshold changes c to ResortBelow if too few instances are healthy, and LastResort allows failing instances to be used.
 func (c *Choice) applyThreshold() {
 	below := threshold(c.Policy.Traffic)
 	if below == 0 || len(c.Used) == 0 || (c.Resort != ResortNone && c.Resort != ResortLost) {
@@ -44,8 +45,8 @@ func (c *Choice) applyThreshold() {
 	}
 }
 
-// openTargets returns for each target whether it may get traffic under ResortBelow. A leg that has given its share away gets it
-// back for its own target, unless the traffic has already gone on to failover targets or to legs with the weight 0.
+// openTargets returns for each target whether it may get traffic under ResortBelow. A leg whose share was redistributed regains it for
+// its own target, unless the traffic has already moved on to failover targets or to legs with weight 0.
 func (c *Choice) openTargets() []bool {
 	own := slices.ContainsFunc(c.Used, func(t Target) bool { return t.Weight > 0 })
 	open := make([]bool, len(c.Targets))

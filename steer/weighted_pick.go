@@ -42,7 +42,7 @@ type Record uint32
 // Alone marks a Record that cannot be in a reply together with others, such as an alias.
 const Alone Record = 1 << 31
 
-// WeightedPick encodes c for drawing replies. c must have an instance. A nonzero value of most limits the records per reply, and
+// WeightedPick encodes c for drawing replies. c must have an instance. A nonzero "most" argument limits the records per reply, and
 // the policy may lower that limit. The record callback numbers each instance's DNS record. It must return small numbers, optionally
 // with the Alone bit set.
 func (c *Choice) WeightedPick(mode Mode, most int, record func(*Target, *catalog.Instance) Record) WeightedPick {

@@ -8,18 +8,19 @@ import (
 	"consul.internal/model/changefeed"
 )
 
-// savedZones is a server's copy of the list of DNS zones outside its raft log. A server whose log is damaged or deleted would otherwise
-// send private names to the recursors until it has the state again. Directory.mu guards all fields except restored.
+// savedZones is a server's copy of the list of DNS zones stored outside its raft log.
+// Without the copy, a server whose log is damaged or deleted would send private names to the recursors until it has recovered its state.
+// Directory.mu guards all fields except restored.
 type savedZones struct {
 	disk       Storage // nil if the list is not saved
 	datacenter string
 	list       *changefeed.Document // the list on disk, or nil
 	index      uint64               // the index of the log at which the restored list was saved
-	// restored is the list from before the start. It is nil once the directory has reached its index, or is ready.
+	// restored is the list that was loaded from disk at startup. It is nil once the directory has reached the list's index, or is ready.
 	restored atomic.Pointer[changefeed.Document]
 }
 
-// SaveZones makes d keep its list of DNS zones on disk, and use the saved list until it has caught up with it. Call it before Apply.
+// SaveZones makes d keep its list of DNS zones on disk, and use the saved list until d has caught up with that list. Call it before Apply.
 func (d *Directory) SaveZones(disk Storage, datacenter string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

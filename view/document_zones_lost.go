@@ -7,8 +7,8 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// This file keeps DNS zones private after the agent has lost its DNS token. The token that takes its place is valid, but may hide
-// zones. They then stay in the list of zones, and their lookups fail as they do while a token is refused.
+// This file keeps DNS zones private after the agent has lost its DNS token. The replacement token is valid, but may hide zones.
+// Hidden zones stay in the list of zones, and their lookups fail as they do while a token is refused.
 
 // ErrLostToken is returned for a DNS zone that the agent may no longer read. It matches ErrNoRights under errors.Is.
 var ErrLostToken = refusal("this agent has lost its token for DNS queries, and may not read the DNS zone without it: set acl.tokens.dns")
@@ -27,7 +27,7 @@ func (l *Local) KeepingZones(lost LostToken) *Local {
 func (l *Local) lostToken() bool  { return l.lost.now() }
 func (m *Mirror) lostToken() bool { return m.deps.LostToken.now() }
 
-// keepHidden adds the known DNS zones that it lacks to e, an event with the list of zones, if a lost token may be the cause.
+// keepHidden adds any known DNS zones that are missing from e, an event with the list of zones, if a lost token may have hidden them.
 func (m *Mirror) keepHidden(e *Event) {
 	known := m.listed.Load()
 	if !e.Filtered || known == nil || listOf(known.document) == nil || !m.lostToken() {

@@ -93,7 +93,7 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 	return v, err
 }
 
-// WaitService blocks until the named service changes at an index above min, and returns the service,
+// WaitService blocks until the named service changes at an index above the min argument, and returns the service,
 // or nil if it does not exist. If min is 0, it behaves like Service. It also returns the
 // current value when ctx is done or a snapshot restore resets the catalog's indexes. Pass the
 // returned State.Index as min in the next call.

@@ -301,7 +301,7 @@ func (f *fullCopy) send(a Ask) {
 	notify.Signal(f.upstream.send)
 }
 
-// nextAsk returns an Ask that waits to be sent.
+// nextAsk returns the next queued Ask.
 func (f *fullCopy) nextAsk() (a Ask, ok bool) {
 	if len(f.asks) == 0 {
 		return a, false

@@ -62,8 +62,8 @@ func (w *restoreWindow) isFormer(cluster string) bool {
 // isOpen reports whether the mirror is still waiting for the servers to restore a former cluster's data.
 func (w *restoreWindow) isOpen() bool { return time.Now().Before(w.until) }
 
-// isRepeated reports whether the window is open only because the agent has restarted: it had seen the restore before, and keeps no
-// name for it.
+// isRepeated reports whether the window is open only because the agent has restarted: the agent had already seen the restore, and is not
+// keeping any names because of it.
 func (w *restoreWindow) isRepeated() bool {
 	return w.position.Epoch > 0 && w.position.sameLife(w.loaded) && !w.kept
 }

@@ -19,7 +19,7 @@ type MirrorStatus struct {
 	Behind uint64
 }
 
-// Via names a server that forwards the names of another datacenter.
+// Via identifies a server that forwards the names of another datacenter.
 type Via struct {
 	Server, Datacenter string
 	Forwarded          bool // there is no relay; a hub datacenter forwards the connection itself
@@ -45,7 +45,7 @@ func (m *Mirror) Status() MirrorStatus {
 	if last := m.last.Load(); last != nil && m.upstream.behind() { // the session's heartbeats confirm none of the names
 		fresh = m.stateAt(last, time.Now())
 	}
-	// A server that cannot check the token sends heartbeats, but no names.
+	// A server that cannot check the token sends heartbeats, but sends no names.
 	if age := m.deps.Clock.Since(m.upstream.confirmed); !m.upstream.serving() && age > m.cfg.StaleAfter {
 		fresh.Stale = true
 		if !m.upstream.confirmed.IsZero() {

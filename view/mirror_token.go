@@ -123,7 +123,7 @@ func endFor(failed error) Event {
 // Token is the ACL token of a mirror.
 type Token struct {
 	Secret string
-	// Renewed means that only the secret of the present token has changed, so that the names which it has read stay.
+	// Renewed is set if only the current token's secret has changed, so the names that were read with the token are kept.
 	Renewed bool
 }
 

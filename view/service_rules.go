@@ -99,7 +99,7 @@ func (s *Service) rulesChange() changefeed.Change {
 
 // withRules appends the service's rules to the changes for a resuming subscriber. The rules are always resent, because an older
 // release may have left the subscriber with wrong rules at a current position. Release 0.2.0 drops policies, drains and routing,
-// and a server of release 0.3.0 attaches every drain to every name.
+// and a 0.3.0 server attaches every drain to every name.
 func (s *Service) withRules(changes []changefeed.Change) []changefeed.Change {
 	rules := s.rulesChange()
 	if slices.ContainsFunc(changes, func(c changefeed.Change) bool { return c.Op == rules.Op }) {

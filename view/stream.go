@@ -16,7 +16,7 @@ type Stream interface {
 }
 
 // ServeStream serves a session over c until either side ends it, and closes c. The subscribe function opens the session, as
-// Feed.Subscribe does. Only agents of earlier releases subscribe this way; see rpc.ViewSubscribe.
+// Feed.Subscribe does. Only agents that run earlier releases subscribe this way; see rpc.ViewSubscribe.
 func ServeStream(ctx context.Context, c Stream, subscribe func(ctx context.Context, wake func()) (Subscriber, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -92,6 +92,6 @@ type Deps struct {
 	OwnServers func() []gossip.ServerMember
 	// Cluster returns the current values for gossip.Identity.Cluster and gossip.Identity.Origin.
 	Cluster func() (id, origin string)
-	// Revoked reports whether an enrolled server refuses the server with a node name. Optional.
+	// Revoked reports whether an enrolled server refuses the server with the given node name. Optional.
 	Revoked func(datacenter, node string) bool
 }

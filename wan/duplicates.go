@@ -47,7 +47,7 @@ func (p *Pool) updateChoices() error {
 		s := toClusterServer(m)
 		before[s.Datacenter] = p.choices.get(s.Datacenter).Cluster
 		s.Level = p.lastLevel(m)
-		// A rebuilt site takes over as soon as its former servers are revoked. Gossip needs up to a minute to find them failed.
+		// A rebuilt site takes over as soon as its former servers are revoked. Gossip needs up to a minute to detect their failure.
 		if p.deps.Revoked != nil && p.deps.Revoked(s.Datacenter, strings.TrimSuffix(m.Name, "."+s.Datacenter)) {
 			s.pooled = gossip.StatusFailed
 		}

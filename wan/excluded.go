@@ -157,7 +157,8 @@ func (k *choices) eachExcluded(visit func(s *excludedServer, chosen choice, mayR
 
 func (p *Pool) noteExcluded(s clusterServer, tell bool) {
 	if addr := s.Addr.Addr(); gossip.IsPlaceholder(addr) && addr != gossip.Placeholder(s.Datacenter, s.ID) {
-		// While a server takes over a member name, gossip has its address with its predecessor's tags. It would answer the probes.
+		// While a server takes over a member name, gossip lists the new server's address with its predecessor's tags.
+		// The new server would answer probes meant for the predecessor.
 		return
 	}
 	if p.choices.noteExcluded(s, tell) {

@@ -17,7 +17,7 @@ const (
 	maxKnown = 4096
 	// seenInterval is how often the last-seen times of live servers are written to disk.
 	seenInterval = time.Hour
-	// lastChance is the least time for which a server keeps its saved servers after a start.
+	// lastChance is the minimum time after startup for which the saved servers are remembered.
 	lastChance = 5 * time.Minute
 )
 
@@ -103,7 +103,7 @@ func (k *knownServers) load() error {
 	if err := readJSON(k.path, &saved); err != nil {
 		return err
 	}
-	// A server that was off for longer than the timeout knows nothing about the others, so it looks for them before it forgets them.
+	// A server that was off for longer than the timeout knows nothing about the others, so it tries to reach them before forgetting them.
 	oldest := time.Now().Add(min(lastChance, k.timeout) - k.timeout)
 	for _, r := range saved {
 		if !r.Left && r.Seen.Before(oldest) {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// rejoinPause is the least time between two state exchanges with one server, so that a link that keeps breaking does not
+	// rejoinPause is the minimum time between two state exchanges with one server, so that a link that keeps breaking does not
 	// keep the pool busy.
 	rejoinPause = 5 * time.Second
 	// joinGrace is how long the other end of a new link may be missing from the pool before that is reported.
@@ -52,12 +52,13 @@ func (p *Pool) isBranch(datacenter string) bool {
 	return p.deps.Paths != nil && p.deps.Paths.Links().IsBranch(datacenter)
 }
 
-// isSpoke reports whether sv uses this datacenter as its hub. A branch cannot deny that in its tags, and so become a relay.
+// isSpoke reports whether sv uses this datacenter as its hub.
+// A directly reachable branch always counts as a spoke, so that it cannot become a relay by changing its tags.
 func (p *Pool) isSpoke(sv gossip.ServerMember) bool {
 	return slices.Contains(sv.Via, p.cfg.Identity.Datacenter) || (p.isBranch(sv.Datacenter) && p.direct(sv))
 }
 
-// hasNewBranch reports whether a branch has made a link within resendInterval.
+// hasNewBranch reports whether a branch has established a link within the last resendInterval.
 func (p *Pool) hasNewBranch() bool {
 	return slices.ContainsFunc(p.deps.Paths.Links().All(), func(l *link.Link) bool {
 		return l.Age() < resendInterval && p.isBranch(l.Peer.Datacenter)

@@ -7,13 +7,13 @@ import (
 	"consul.internal/view"
 )
 
-// Chooser picks the instances for the name of a service as a Zone does, but builds no records.
+// Chooser picks the instances for a service name as a Zone does, but builds no records.
 type Chooser struct{ z *Zone }
 
 // ServiceLookup is like Source.Service.
 type ServiceLookup func(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
 
-// onlyServices is a Source for query.choose, which calls no other method than Service.
+// onlyServices is a Source for query.choose, which calls no method other than Service.
 type onlyServices struct {
 	Source
 	lookUp ServiceLookup
@@ -30,7 +30,7 @@ func NewChooser(opt Options, lookUp ServiceLookup) Chooser {
 // Parse is like Zone.Parse.
 func (c Chooser) Parse(name string) Name { return c.z.Parse(name) }
 
-// Choose divides the traffic of a name of the kind Service.
+// Choose divides the traffic among the instances of a name whose Kind is Service.
 func (c Chooser) Choose(ctx context.Context, name Name) steer.Choice {
 	return query{z: c.z, ctx: ctx, remoteCtx: ctx, name: name}.choose()
 }

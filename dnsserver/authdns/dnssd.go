@@ -23,7 +23,7 @@ const (
 // maxLabel is the maximum length of a label (RFC 1035, section 2.3.4).
 const maxLabel = 63
 
-// parseBrowse parses names of DNS-SD, such as _services._dns-sd._udp, b._dns-sd._udp and
+// parseBrowse parses DNS-SD names, such as _services._dns-sd._udp, b._dns-sd._udp and
 // <instance>._<service>._tcp. It reports false for other names.
 func (n *Name) parseBrowse(labels []string) bool {
 	last := len(labels) - 1

@@ -113,7 +113,7 @@ func Fit(m *dns.Msg, room Room) (cut, empty bool) {
 	return true, true
 }
 
-// fits reports whether m has at most size bytes. It checks the uncompressed length first, which is much cheaper to compute and
+// fits reports whether m fits in size bytes. It checks the uncompressed length first, which is much cheaper to compute and
 // usually fits.
 func fits(m *dns.Msg, size int) bool {
 	plain := *m

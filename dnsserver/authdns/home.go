@@ -11,8 +11,9 @@ import (
 	"consul.internal/view"
 )
 
-// For returns the zone as a client sees it. If the client's network has another home, that home is the local datacenter of the
-// result, and the agent's datacenter is a remote one. For returns z itself if the client is not away.
+// For returns the zone as a client sees it. If the client's network is assigned to a different home datacenter, the result treats that
+// datacenter as local and the agent's datacenter as remote.
+// For returns z itself if the client gets the same answers as the agent's machine.
 func (z *Zone) For(client netip.Addr) *Zone {
 	place := z.networks.Find(client)
 	if !place.Away() {
@@ -21,7 +22,7 @@ func (z *Zone) For(client netip.Addr) *Zone {
 	return z.at(place.Home, place.WAN)
 }
 
-// AtHome returns the zone for a client whose home is the given datacenter.
+// AtHome returns the zone for a client with the given home datacenter.
 func (z *Zone) AtHome(datacenter string) *Zone {
 	if catalog.EqualFold(datacenter, z.agentDatacenter) {
 		return z.ForAgent()
@@ -29,7 +30,7 @@ func (z *Zone) AtHome(datacenter string) *Zone {
 	return z.at(catalog.Fold(datacenter), false)
 }
 
-// ForAgent undoes For.
+// ForAgent returns the zone as the agent sees it, undoing Zone.For.
 func (z *Zone) ForAgent() *Zone { return z.at("", false) }
 
 func (z *Zone) at(home string, wan bool) *Zone {
@@ -52,8 +53,8 @@ func (z *Zone) setSource(src Source) {
 // Home returns the client's home datacenter, or "" if that is the agent's.
 func (z *Zone) Home() string { return z.home }
 
-// Answering returns the zone that answers name. Name servers, virtual addresses and the list of services are those of the agent's
-// datacenter for every client.
+// Answering returns the zone that answers name.
+// For every client, name servers, virtual addresses and the list of services come from the agent's datacenter.
 func (z *Zone) Answering(name Name) *Zone {
 	if z.home == "" {
 		return z
@@ -65,7 +66,7 @@ func (z *Zone) Answering(name Name) *Zone {
 	return z
 }
 
-// beyondAgent reports whether a name is in another datacenter than the agent's, so that its lookup crosses the WAN.
+// beyondAgent reports whether a name is outside the agent's datacenter, so that its lookup crosses the WAN.
 func (z *Zone) beyondAgent(n Name) bool {
 	return !catalog.EqualFold(z.datacenterOf(n), z.agentDatacenter)
 }
@@ -73,14 +74,15 @@ func (z *Zone) beyondAgent(n Name) bool {
 // wan reports whether the client gets WAN addresses for the current name.
 func (q *query) wan() bool { return q.z.wan || (q.z.opt.TranslateWANAddrs && q.z.Remote(q.name)) }
 
-// homeSource is a Source whose local datacenter is a client's home.
+// homeSource is a Source whose local datacenter is a client's home datacenter.
 type homeSource struct {
 	Source
 	home string
 }
 
-// Service looks up a service. If the lookup fails in the home, Service returns the error along with the service's rules in the
-// agent's datacenter. Config entries are the same in both, so failover can pass over a home of which nothing is known.
+// Service looks up a service.
+// If the lookup fails in the home datacenter, Service returns the error along with the service's rules from the agent's datacenter.
+// Config entries are the same in both, so failover can skip a home datacenter for which there is no data.
 func (h homeSource) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	dc = cmp.Or(dc, h.home)
 	svc, st, err := h.Source.Service(ctx, dc, name)

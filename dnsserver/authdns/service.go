@@ -116,7 +116,7 @@ func (q *query) order(insts []*catalog.Instance) {
 }
 
 // nearestFirst sorts insts by distance if Options.Near is set. It does nothing for remote
-// datacenters, or for a client with another home.
+// datacenters, or for a client with a different home datacenter.
 func (q *query) nearestFirst(insts []*catalog.Instance) {
 	if q.z.opt.Near == nil || len(insts) < 2 || q.z.home != "" || q.z.Remote(q.name) {
 		return

@@ -54,7 +54,7 @@ type Zone struct {
 	src       Source
 	shuffle   Shuffle
 
-	// For sets home and wan. With a home, opt.Datacenter and src are the client's, and differ from the agent's.
+	// Zone.For sets home and wan. If home is set, opt.Datacenter and src refer to the client's datacenter instead of the agent's.
 	home            string
 	wan             bool
 	agentDatacenter string

@@ -46,7 +46,7 @@ func (q *Query) readOptions(b []byte) bool {
 	return true
 }
 
-// exactSubnet reports whether a client subnet option has the form that RFC 7871, section 6, demands of a query: no scope, and no
+// exactSubnet reports whether a client subnet option has the form that RFC 7871, section 6, requires in a query: no scope, and no
 // bits beyond the prefix. The family 0 is what dig sends for an empty prefix.
 func exactSubnet(b []byte) bool {
 	if len(b) < subnetHead {

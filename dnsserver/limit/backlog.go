@@ -34,7 +34,7 @@ func (b *backlog[T]) len() int {
 
 func (b *backlog[T]) at(i int) *waiting[T] { return &b.ring[(b.first+i)%len(b.ring)] }
 
-// push adds v. If the backlog is full, push first drops the oldest element whose client has at least the average number of
+// push adds v. If the backlog is full, push first drops the oldest element from a client that has at least the average number of
 // elements.
 func (b *backlog[T]) push(v T, from netip.Addr) (dropped T, full bool) {
 	if full = b.n == len(b.ring); full {

@@ -184,7 +184,7 @@ func (a *Answer) follows(cached *Answer) bool {
 
 // behind reports whether this answer is stale and older than the cached answer, which it then must not replace.
 //
-// The indexes decide where they can, because a restarted server cannot tell the age of its data. For the same reason, an empty answer
+// Indexes are compared whenever possible, because a restarted server cannot tell the age of its data. For the same reason, an empty answer
 // counts as older only if its index is lower too. A cached answer from a different datacenter wins only until that datacenter is known
 // to have changed.
 func (a *Answer) behind(cached *Answer) bool {

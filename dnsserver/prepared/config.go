@@ -55,7 +55,7 @@ func DefaultConfig() Config {
 		Watched:      256,                    // each needs a goroutine here and one at a server
 		Idle:         5 * time.Minute,        // longer than the TTLs of frequently used names
 		FetchTimeout: 100 * time.Millisecond, // same as the DNS timeout for the local datacenter
-		// below the 500 ms limit for remote names, above the time that a server waits for a remote name
+		// FarTimeout is below the 500 ms limit for remote names, and above the time that a server waits for a remote name.
 		FarTimeout:  470 * time.Millisecond,
 		RunTimeout:  10 * time.Second,      // long enough to try every server
 		Running:     1024,                  // beyond this, executions end with their DNS query

@@ -14,7 +14,7 @@ import (
 
 // Execute returns the result of a prepared query. A watched result is served from the cache.
 // Otherwise Execute runs the query. If that fails or is slow, it falls back to the cached result,
-// and a slow run finishes in the background. It can be used as a authdns.Execute.
+// and a slow run finishes in the background. It can be used as an authdns.Execute.
 func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns.Result, error) {
 	k, clock := key{ask.Datacenter, ask.Name}, c.cfg.Clock
 	old, generation := c.get(k)

@@ -23,7 +23,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// The file has a magic number, the CRC32C of the rest (Castagnoli, RFC 3720 appendix B.4), and
+// The file contains a magic number, the CRC32C of the rest (Castagnoli, RFC 3720 appendix B.4), and
 // a CBOR list of results, the most recently used first. It is small, and is rewritten after
 // each change.
 const (
@@ -78,8 +78,8 @@ func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) err
 
 // save rewrites the file after changes, and flushes any pending changes on Close.
 //
-// It writes at once and pauses afterwards. A result that is not watched changes only when it is asked for, so the one in the file can
-// be of any age, and a crash before the write would bring it back.
+// It writes at once and pauses afterwards. An unwatched result changes only when it is queried, so the saved result can be arbitrarily
+// old, and a crash before the write would bring it back.
 func (c *Cache) save(path string, log *zap.Logger) {
 	failing := false
 	for ended := false; !ended; {

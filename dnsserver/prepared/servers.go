@@ -85,7 +85,7 @@ func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 	}
 	out, err := rpc.Call(ctx, q.Caller, rpc.QueryExecute, in)
 	if errors.Is(err, fault.NoRoute) {
-		// Tell a datacenter that does not exist from one that cannot be reached now.
+		// Distinguish a nonexistent datacenter from one that is currently unreachable.
 		if _, unknown := q.Views.State(ctx, ask.Datacenter); errors.Is(unknown, fault.NotFound) {
 			err = unknown
 		}

@@ -13,20 +13,21 @@ import (
 	"consul.internal/steer"
 )
 
-// State is what routers and load balancers go by.
+// State tells routers and load balancers whether to send queries to an agent.
 type State string
 
 const (
 	Ready State = "ready"
-	// Stale makes an agent less preferred, and never withdraws it: all agents become stale together when they lose their servers.
+	// Stale makes an agent less preferred, but never takes it out of service: all agents become stale together when they lose their
+	// servers.
 	Stale State = "stale"
 	Down  State = "down"
 )
 
 const (
-	// Path is the HTTP route of the Status.
+	// Path is the HTTP route that returns the Status.
 	Path = "/v1/agent/dns/state"
-	// ReadyAfter is how long an agent must have been current to be Ready. It keeps a flapping link from moving the routes.
+	// ReadyAfter is how long an agent must have been current before it becomes Ready. It keeps a flapping link from moving the routes.
 	ReadyAfter = 10 * time.Second
 	// WithdrawTime is how long routers get to move the queries to another machine.
 	WithdrawTime = 3 * time.Second
@@ -41,7 +42,7 @@ type Status struct {
 	Settling        bool           `json:"-"`         // the state is Stale only because ReadyAfter has not passed
 }
 
-// Tracker follows the State of an agent.
+// Tracker tracks the State of an agent.
 type Tracker struct {
 	Alive    func(context.Context) error // returns an error if the DNS server hangs
 	Current  func(context.Context) error // returns why the local datacenter's names are not current; must not block
@@ -54,21 +55,21 @@ type Tracker struct {
 	stopping bool
 }
 
-// Run notices the outages between two calls of Status, until ctx is done.
+// Run detects outages that occur between calls to Status, until ctx is done.
 func (t *Tracker) Run(ctx context.Context) {
 	for sleep.For(ctx, t.Interval) {
 		t.sample(ctx)
 	}
 }
 
-// Stop makes the agent Down for good.
+// Stop permanently sets the agent's state to Down.
 func (t *Tracker) Stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stopping = true
 }
 
-// Status returns the present State and Reason.
+// Status returns the current State and Reason.
 func (t *Tracker) Status(ctx context.Context) Status {
 	// A restart cancels all requests, and a cancelled probe would look like a hanging server.
 	if err := t.Alive(context.WithoutCancel(ctx)); err != nil {

@@ -109,7 +109,8 @@ func (r *Recursor) cached(key string, q *Query, now time.Duration) (*entry, Cach
 	return nil, CacheUse{}
 }
 
-// entryFor returns the entry for q's own key, or else one that suits all client subnets, or nil. It prefers the newer one.
+// entryFor returns the entry for q's own key, or an entry that is valid for all client subnets, or nil.
+// If both exist, it prefers the newer entry.
 func (r *Recursor) entryFor(key string, q *Query) *entry {
 	e := r.cache.get(key, q.Route.ID)
 	if q.Subnet == nil {

@@ -201,7 +201,7 @@ func (e *entry) age(now time.Duration) uint32 { return uint32(max(now-e.at, 0) /
 // refresh with the short remainder of the old TTL. Without a minimum, that answer would trigger the next refresh, and so on.
 const minRefreshed = 10
 
-// wantsRefresh reports whether a fresh answer is in the last tenth of its lifetime, and nobody has refreshed it yet.
+// wantsRefresh reports whether a fresh answer is in the last tenth of its lifetime, and has not been refreshed yet.
 func (e *entry) wantsRefresh(now time.Duration) bool {
 	return e.lifetime >= minRefreshed && e.expires()-now <= time.Duration(e.lifetime)*(time.Second/10) && !e.refreshing.Load()
 }

@@ -33,8 +33,8 @@ func (r *Recursor) Approved(k *Key, version uint64, at time.Time) (Encoded, bool
 	return Encoded{e, e.age(now)}, true
 }
 
-// tryEntryFor is like entryFor, but never waits, and takes the subnet as the client has sent it. It does not find the answers for a
-// subnet that the recursors get only in part, because their replies need another OPT record.
+// tryEntryFor is like entryFor, but never blocks, and uses the subnet exactly as the client sent it.
+// It does not find answers whose subnet was truncated for the recursors, because those replies need a different OPT record.
 func (r *Recursor) tryEntryFor(k Key) *entry {
 	var key [maxKey]byte
 	e, subnet := r.cache.tryGet(k.appendTo(key[:0])), k.Subnet

@@ -84,7 +84,7 @@ func (x exchange) ask(ctx context.Context, spelled string) (*dns.Msg, reply, err
 	return m, rep, err
 }
 
-// until returns a copy of x that has 1/part of the remaining time. For example, until(2) halves the timeout.
+// until returns a copy of x whose timeout is the remaining time divided by the argument. For example, until(2) halves the timeout.
 func (x exchange) until(part time.Duration) exchange {
 	x.end = time.Now().Add(time.Until(x.end) / part)
 	return x

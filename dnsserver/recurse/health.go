@@ -26,7 +26,7 @@ const (
 	delayWeight = 8
 )
 
-// replied marks u as up and updates its latency, given when the query was sent. If q has a name, later probes use q.
+// replied marks u as up and updates its latency, given when the query was sent. If q is not empty, later probes use q.
 func (r *Recursor) replied(u *remote, q dns.Question, sent time.Time) {
 	now := time.Now()
 	u.mu.Lock()

@@ -61,7 +61,7 @@ func (s *httpSession) roundTrip(ctx context.Context, wire []byte) (response, err
 	return response{body, ageOf(resp.Header)}, err
 }
 
-// ageOf returns the seconds in the header Age, or 0 if it is missing or invalid (RFC 9111, section 5.1).
+// ageOf returns the value of the Age header in seconds, or 0 if it is missing or invalid (RFC 9111, section 5.1).
 func ageOf(h http.Header) uint32 {
 	first, _, _ := strings.Cut(h.Get("Age"), ",")
 	age, _ := strconv.ParseUint(strings.TrimSpace(first), 10, 32) // an overflow gives the highest value

@@ -30,7 +30,7 @@ type lookup struct {
 	res    result
 }
 
-// lookupKey is equal for the queries that can share a lookup.
+// lookupKey identifies a lookup. Queries with equal keys can share a lookup.
 type lookupKey struct {
 	cache        string // cache key, from Query.key
 	epoch, route uint64

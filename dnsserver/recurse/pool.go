@@ -56,7 +56,7 @@ type pool struct {
 	serial bool // the server speaks HTTP/1.1, which carries one query at a time
 	// overtakes is the highest number of earlier queries that were still unanswered when a reply arrived on their connection.
 	overtakes int
-	// timedOut has the first query of each connection that has timed out, for as long as the server may work on it.
+	// timedOut holds the first timed-out query of each connection, for as long as the server may still be working on it.
 	timedOut []*attempt
 }
 
@@ -146,8 +146,8 @@ func (x exchange) overPool(ctx context.Context, packed []byte) (response, error)
 	}
 }
 
-// useConn sends a query on the connection that take has given to a, and then releases it. The retry result is true if the query
-// failed but may succeed on another connection.
+// useConn sends a query on the connection that Recursor.take has assigned to attempt a, and then releases it.
+// The retry result is true if the query failed but may succeed on another connection.
 func (x exchange) useConn(ctx context.Context, a *attempt, packed []byte) (got response, retry bool, err error) {
 	p, c := &x.u.pool, a.conn
 	defer p.release(a)
@@ -179,7 +179,7 @@ func (x exchange) useConn(ctx context.Context, a *attempt, packed []byte) (got r
 	return got, retry, err
 }
 
-// take gives a a connection, which it opens if necessary. It can fail only for an extra attempt.
+// take assigns a connection to attempt a, opening a new one if necessary. It can fail only for an extra attempt.
 func (r *Recursor) take(u *remote, a *attempt, n need) bool {
 	p, t := &u.pool, r.settings.Load().trust
 	p.mu.Lock()
@@ -307,8 +307,8 @@ func (p *pool) release(a *attempt) {
 	}
 }
 
-// retireSilent retires a's connection if it has received no reply since a was sent, and reports whether it did. A connection that
-// was opened for a has just shown that it works, and stays.
+// retireSilent retires the connection of attempt a if no reply has arrived on it since the attempt was sent, and reports whether it did.
+// A connection that was opened for this attempt is kept, because it has just proved to work.
 func (p *pool) retireSilent(a *attempt) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -320,8 +320,8 @@ func (p *pool) retireSilent(a *attempt) bool {
 	return silent
 }
 
-// forgetOvertakes makes the pool learn anew how many queries the server takes at a time. Call it when a silent connection has held
-// up a query that the server can answer, because the server may have been replaced by one that takes fewer.
+// forgetOvertakes makes the pool relearn how many queries the server handles concurrently. Call it when an unresponsive connection has
+// delayed a query that the server can answer, because the server may have been replaced by one that handles fewer.
 func (p *pool) forgetOvertakes() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,9 +12,9 @@ import (
 
 // This file chooses the connection for a query to an encrypted upstream (G13).
 //
-// A server may work on only a few queries of a connection at a time, and does not say on how many: dnsdist takes one over TLS, and
-// BIND 23. A query for a dead domain keeps its place for about 10 s, also after the agent has given up. The pool therefore learns
-// how many unanswered queries a reply can overtake (pool.overtakes), and follows three rules:
+// A server may work on only a few queries of a connection at a time, and does not advertise the number: dnsdist handles one over TLS, and
+// BIND handles 23. A query for a dead domain occupies its slot for about 10 s, even after the agent has given up.
+// The pool therefore learns how many unanswered queries a reply can overtake (pool.overtakes), and follows three rules:
 //
 //   - A connection with more overdue queries than that is stalled, and new queries avoid it.
 //   - An overdue query with more queries than that ahead of it may be blocked. It is sent again where nothing can block it.
@@ -24,9 +24,10 @@ import (
 // again on a second connection. While n1.dead.example is overdue, further names of dead.example get connections of their own, and
 // share them once there are 24.
 //
-// A share also holds back the healthy names of its parent or client, because a new name does not show whether it is dead. A parent
-// that has healthy names therefore gets the larger share of a client. Still larger shares hurt other clients: 15 dead queries a
-// second, each on its own connection, fill the 150 places of a BIND behind dnsdist. Half as many do if others queue behind them.
+// A share also holds back the healthy names of its parent or client, because a new name does not show whether it is dead.
+// A parent that has healthy names therefore gets the larger share of a client. Still larger shares hurt other clients: 15 dead queries a
+// second, each on its own connection, fill the 150 slots of a BIND server behind dnsdist.
+// Half that rate is enough if other queries queue behind them.
 
 const (
 	// leastOverdue is the minimum time after which a query is overdue.
@@ -36,10 +37,10 @@ const (
 	// serverPatience is how long a resolver works on a query for a dead domain.
 	serverPatience = 10 * time.Second
 
-	// The shares limit the connections that related overdue queries may be on. Servers accept only few: BIND takes 150 from all
-	// clients together, and dnsdist needs one of those for each query on which it works.
+	// These shares limit how many connections related overdue queries may occupy. Servers accept only a few connections: BIND accepts 150
+	// from all clients combined, and dnsdist needs one of those for each query in progress.
 
-	// connsPerParent is the share of a parent name at a server that takes one query at a time. Other servers need fewer connections.
+	// connsPerParent is the share of a parent name at a server that handles one query at a time. Other servers need fewer connections.
 	// A registered domain gets one and a half times as many.
 	connsPerParent = 24
 	// leastPerParent is the smallest share of a parent name. It also applies while many domains are slow at once.
@@ -48,7 +49,7 @@ const (
 	connsPerClient = 48
 )
 
-// origin has what related queries have in common.
+// origin holds the attributes that related queries have in common.
 type origin struct {
 	parent string // the name without its first label, but no shorter than domain
 	domain string
@@ -94,7 +95,7 @@ func (a *attempt) overdue(now time.Time) bool {
 	return a.conn.session != nil && now.Sub(a.sentAt()) >= a.patience
 }
 
-// sentBefore counts the other queries in progress on a's connection that were sent before the given time.
+// sentBefore counts the other queries in progress on this attempt's connection that were sent before the given time.
 func (a *attempt) sentBefore(t time.Time) (n int) {
 	for _, other := range a.conn.attempts {
 		if other != a && other.sentAt().Before(t) {
@@ -104,7 +105,8 @@ func (a *attempt) sentBefore(t time.Time) (n int) {
 	return n
 }
 
-// blockedIn returns the time left until a is overdue. If there is none left, it reports whether other queries may block a.
+// blockedIn returns the time left until attempt a is overdue.
+// If no time is left, it reports whether other queries may be blocking the attempt.
 func (p *pool) blockedIn(a *attempt) (left time.Duration, blocked bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,16 +119,16 @@ func (p *pool) blockedIn(a *attempt) (left time.Duration, blocked bool) {
 	return 0, a.conn.abandoned+a.sentBefore(a.sentAt().Add(sendJitter)) > p.overtakes
 }
 
-// load returns the number of queries that the server may be working on, or that wait for it.
+// load returns the number of queries that the server may be working on, or has yet to start.
 func (c *conn) load() int { return c.abandoned + len(c.attempts) }
 
-// need says which connections suit an attempt.
+// need specifies which connections are suitable for an attempt.
 type need struct {
 	extra bool      // an earlier attempt is still in progress, so this one is only useful where nothing can block it
 	alive time.Time // the connection must have been established, or have had a reply, since this time; optional
 }
 
-// survey is what the pool's connections mean for a new query.
+// survey summarizes the state of the pool's connections, as it affects a new query.
 type survey struct {
 	suspect bool    // a query of the same parent is overdue
 	spent   bool    // related queries have used up a share of the connections
@@ -134,7 +136,7 @@ type survey struct {
 	moving  []*conn // the connections that accept queries and are not stalled, the oldest first
 }
 
-// survey inspects the connections for a query of the origin o. The caller must hold the pool's mutex.
+// survey inspects the connections for a query with origin o. The caller must hold the pool's mutex.
 func (p *pool) survey(o origin, now time.Time) (s survey) {
 	const parent, domain, client = 0, 1, 2
 	var held [3][]*conn
@@ -180,7 +182,8 @@ func (p *pool) survey(o origin, now time.Time) (s survey) {
 	return s
 }
 
-// markLive records in the unanswered queries of a parent that one of its names has got a reply. The caller must hold the pool's mutex.
+// markLive marks the unanswered queries under a parent name after another name under that parent has received a reply.
+// The caller must hold the pool's mutex.
 func (p *pool) markLive(parent string) {
 	for _, c := range p.conns {
 		for _, a := range c.attempts {
@@ -189,7 +192,7 @@ func (p *pool) markLive(parent string) {
 	}
 }
 
-// abandon records that a has ended without a reply. The caller must hold the pool's mutex.
+// abandon records that attempt a has ended without a reply. The caller must hold the pool's mutex.
 func (p *pool) abandon(a *attempt, timedOut bool) {
 	a.conn.abandoned++
 	if timedOut && a.conn.abandoned == 1 {
@@ -197,7 +200,7 @@ func (p *pool) abandon(a *attempt, timedOut bool) {
 	}
 }
 
-// choose returns the connection for a, and sets a.suspect. If it returns nil, open says whether to open a connection for a. The
+// choose returns the connection for attempt a, and sets a.suspect. If it returns nil, open reports whether to open a new connection. The
 // caller must hold the pool's mutex.
 func (p *pool) choose(a *attempt, n need) (_ *conn, open bool) {
 	s := p.survey(a.origin, a.takenAt)

@@ -63,10 +63,10 @@ func (s *Shares) validate() error {
 	return errors.Join(errs...)
 }
 
-// fileParts restricts lookups to 1/fileParts of the process's limit on open files.
+// fileParts caps the lookups at the process's open file limit divided by fileParts.
 const fileParts = 4
 
-// within returns the effective limits, indexed by shareKind. If the open files allow a total below s.Total, all limits shrink in
+// within returns the effective limits, indexed by shareKind. If the open file limit allows fewer queries than s.Total, all limits shrink in
 // proportion.
 func (s *Shares) within(total int) [shareKinds]int {
 	limits := s.byKind()

@@ -38,8 +38,9 @@ func optionOf(p netip.Prefix) *dns.EDNS0_SUBNET {
 	return s
 }
 
-// forRecursors returns the part of a client's subnet that the recursors get. For a private network it returns none, so that they go
-// by the agent's address (RFC 7871, section 11.3). A length of 0 asks them not to use any address, and stays (section 7.5).
+// forRecursors returns the part of a client's subnet that is sent to the recursors.
+// For a private network it returns no subnet, so that the recursors use the agent's address (RFC 7871, section 11.3).
+// A prefix length of 0, which asks them not to use any address, is preserved (section 7.5).
 func forRecursors(p netip.Prefix) netip.Prefix {
 	if p.Bits() <= 0 {
 		return p
@@ -60,7 +61,8 @@ func forRecursors(p netip.Prefix) netip.Prefix {
 	return netip.PrefixFrom(a, min(p.Bits(), most)).Masked()
 }
 
-// conceal reduces q.Subnet to what q's servers get. The servers of a zone are the operator's own, and get all of it.
+// conceal reduces q.Subnet to the part that is sent to q's servers.
+// The servers of a zone belong to the operator, so they receive the whole subnet.
 func (q *Query) conceal() {
 	own := prefixOf(q.Subnet)
 	switch sent := forRecursors(own); {
@@ -98,8 +100,8 @@ func suitsAll(m *dns.Msg, q *Query) bool {
 	return q.Subnet != nil && q.Subnet.SourceNetmask > 0 && (got == nil || got.SourceScope == 0)
 }
 
-// echoSubnet gives the answer the subnet of its client in place of the one that the upstream got. The scope stays, but a longer one
-// than the upstream has seen bits is cut if the client has sent more.
+// echoSubnet replaces the subnet that was sent upstream with the client's own subnet in the answer.
+// If the client sent more bits than the upstream saw, the scope is capped at the number that the upstream saw.
 func (a *Answer) echoSubnet(own *dns.EDNS0_SUBNET) {
 	got := SubnetOf(a.OPT)
 	if got == nil || own == nil || (got.Family == own.Family && prefixOf(got) == prefixOf(own)) {

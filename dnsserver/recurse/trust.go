@@ -49,5 +49,5 @@ func (t *trust) configFor(a upstream.Address) *tls.Config {
 	return c
 }
 
-// hostOf returns the name or the IP address that the certificate of a server must have.
+// hostOf returns the name or the IP address that a server's certificate must contain.
 func hostOf(a upstream.Address) string { return cmp.Or(a.Name, a.Addr.Addr().WithZone("").String()) }

@@ -19,8 +19,8 @@ const (
 	answerCount   = 6
 )
 
-// head decodes only the header and question of a message, whose records may be malformed. It returns nil if that fails, and otherwise
-// also the offset of the records.
+// head decodes only the header and question of a message, whose records may be malformed. It also returns the offset of the records.
+// The message is nil if decoding fails.
 func head(wire []byte) (_ *dns.Msg, at int) {
 	if len(wire) < headerLen {
 		return nil, 0
@@ -42,7 +42,7 @@ func head(wire []byte) (_ *dns.Msg, at int) {
 	return m, at
 }
 
-// unpack is like dns.Msg.Unpack, but keeps the data of each record.
+// unpack is like dns.Msg.Unpack, but preserves each record's data exactly.
 func unpack(wire []byte) (*dns.Msg, error) {
 	m, at := head(wire)
 	if m == nil {
@@ -108,7 +108,7 @@ func packsTo(rr dns.RR, data []byte) bool {
 }
 
 // isCompressed reports whether the data of rr refers to other parts of its message. Some servers compress names although the type
-// forbids it, and these bytes would mean another name in another message.
+// forbids it, and these bytes would denote a different name in any other message.
 func isCompressed(rr dns.RR, data []byte) bool {
 	rr.Header().Rdlength = uint16(len(data))
 	alone, _, err := dns.UnpackRRWithHeader(*rr.Header(), data, 0)

@@ -17,7 +17,7 @@ type Authorizer interface {
 	FilterOf(*acl.Resolved) (view.Filter, error)
 }
 
-// Filter applies the DNS token's permissions to what a server answers by DNS.
+// Filter applies the DNS token's permissions to a server's DNS answers.
 type Filter struct {
 	Datacenter string
 	Token      func() string // returns the DNS token
@@ -43,7 +43,7 @@ func (f *Filter) Apply(ctx context.Context) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// A server that repairs itself has no tokens for a moment. It goes on answering its names, and so keeps their filter (G2).
+	// A server that is repairing itself briefly has no tokens. It continues to answer DNS queries, so it keeps the existing filter (G2).
 	if errors.Is(err, fault.NoLeader) && f.applied != nil && *f.applied == secret {
 		return
 	}

@@ -21,7 +21,7 @@ import (
 
 const (
 	publishEvery = time.Second
-	// maxNamed is the number of zones whose names are listed. A client agent must subscribe to each of them.
+	// maxNamed is the maximum number of zones whose names are listed. A client agent must subscribe to each of them.
 	maxNamed = 64
 )
 
@@ -106,7 +106,7 @@ func (p *Publisher) listing(ctx context.Context, stored *dnszone.List) (l Listin
 		}
 		return 1
 	})
-	// All zones share one deadline, so that those that cannot be loaded do not delay the list.
+	// All zones share one deadline, so that zones that cannot be loaded do not delay the list.
 	ctx, cancel := context.WithTimeout(ctx, publishEvery)
 	defer cancel()
 	listed, named := map[string]listedZone{}, 0
@@ -126,7 +126,7 @@ func (p *Publisher) listing(ctx context.Context, stored *dnszone.List) (l Listin
 	return l
 }
 
-// withNames returns the entry of a zone with its names. If the zone cannot be loaded, the names stay as they were last listed.
+// withNames returns the entry of a zone with its names. If the zone cannot be loaded, the previously listed names are kept.
 func (p *Publisher) withNames(ctx context.Context, apex string) listedZone {
 	entry := p.listed[dnszone.Display(apex)]
 	entry.Name = dnszone.Display(apex)

@@ -15,7 +15,7 @@ const MaxRoutes = 256
 // Problem describes a zone whose names do not all reach the agent.
 type Problem struct {
 	Zone, Text, Remedy string
-	// Shared is set if the agent is asked, but another name server is asked at the same time. Otherwise the agent is not asked.
+	// Shared is set if queries go to the agent and to another name server at the same time. Otherwise the queries do not reach the agent.
 	Shared bool
 }
 
@@ -104,7 +104,7 @@ func (t *table) routeNames(z Zone, others []string) {
 	}
 }
 
-// route adds a route for a name of a zone, unless the name already reaches the agent alone.
+// route adds a route for a name of a zone, unless the name is already routed exclusively to the agent.
 func (t *table) route(zone, name string) {
 	switch {
 	case !ValidName(name):
@@ -119,7 +119,7 @@ func (t *table) route(zone, name string) {
 	}
 }
 
-// exclusive reports whether the agent's link alone gets the queries for a name.
+// exclusive reports whether queries for a name go only to the agent's link.
 func (t *table) exclusive(name string) bool {
 	for ; name != ""; _, name, _ = strings.Cut(name, ".") {
 		if t.routes[name] || t.others[name] {
@@ -143,7 +143,8 @@ func (t *table) report(p Problem) {
 
 func shorterFirst(a, b string) int { return cmp.Compare(len(a), len(b)) }
 
-// ValidName reports whether a name can be a routing domain. The root cannot. The slash is allowed for the reverse zones of RFC 2317.
+// ValidName reports whether a name can be a routing domain. The root name is invalid.
+// The slash is allowed for the reverse zones of RFC 2317.
 func ValidName(name string) bool {
 	for label := range strings.SplitSeq(name, ".") {
 		if label == "" || len(label) > 63 || strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-_/") != "" {

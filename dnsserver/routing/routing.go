@@ -1,7 +1,7 @@
 // Package routing says which domains a machine's resolver must send to the agent.
 //
 // The agent is unprivileged and cannot configure systemd-resolved. Its Publisher therefore writes a Listing into the data
-// directory. The unit consul-resolver reads that file as root, distrusts it, and applies the result of Routes.
+// directory. The unit consul-resolver reads that file as root, treats it as untrusted input, and applies the result of Routes.
 package routing
 
 import (
@@ -13,8 +13,8 @@ import (
 	"syscall"
 )
 
-// The files by which root asks something of the agent are in a directory beside the data directory. They are not configuration
-// keys, because an earlier release would refuse to start with those.
+// Root sends requests to the agent by creating files in a directory next to the data directory.
+// The requests are not configuration keys, because an earlier release would refuse to start with such keys.
 const (
 	requestSuffix = "-resolver"
 	// maxListing is the size limit of the listing, in bytes. It exceeds the largest listing that a Publisher writes.

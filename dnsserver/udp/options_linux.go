@@ -12,7 +12,7 @@ import (
 // FreeBind lets a socket of either family bind to an address that the machine does not have. It needs no capability.
 func FreeBind(c syscall.RawConn) error { return enable(c, unix.IPPROTO_IP, unix.IP_FREEBIND) }
 
-// ReusePort lets a socket share its port. The kernel divides the datagrams by their sender's address and port.
+// ReusePort lets a socket share its port. The kernel distributes datagrams among the sockets by source address and port.
 func ReusePort(c syscall.RawConn) error { return enable(c, unix.SOL_SOCKET, unix.SO_REUSEPORT) }
 
 func enable(c syscall.RawConn, level, option int) (err error) {

@@ -74,7 +74,7 @@ func (b *Batch) Flush() {
 // FreeBind does nothing on this platform, so the machine must have the address.
 func FreeBind(syscall.RawConn) error { return nil }
 
-// ReusePort fails, because only Linux divides datagrams among sockets.
+// ReusePort fails, because only Linux distributes datagrams among sockets.
 func ReusePort(syscall.RawConn) error {
 	return errors.New("dns_config.udp_sockets must be 1 on this system")
 }

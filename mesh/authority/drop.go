@@ -13,7 +13,7 @@ var errNoRotation = fault.Newf(fault.Invalid,
 		"or give your own root a new PrivateKey and RootCert, or replace the root in Vault")
 
 // DropFormerRoots is like Configure, but c must rotate the root to a new key. The new root is not cross-signed and becomes the only
-// root, so that nothing which a former root or its intermediates sign is valid any more.
+// root, so that certificates signed by a former root or its intermediates are no longer valid.
 func (a *Authority) DropFormerRoots(ctx context.Context, c ca.Config) error {
 	if !a.isPrimary() {
 		return fault.Newf(fault.Invalid, "no root was dropped, because datacenter %q cannot rotate the root: "+

@@ -194,8 +194,8 @@ func (m *Manager) sign(caller rpc.Caller, id ca.ID, roots *ca.Roots, old *Leaf, 
 	if err := m.noteClock(out.Now, out.Chain != ""); err != nil {
 		return nil, nil, err
 	}
-	// A late reply, or one from a partitioned server, must not bring a dropped root back. After a restore, the leader confirms the
-	// older roots when request fetches them.
+	// A late reply, or one from a partitioned server, must not bring back a dropped root.
+	// After a restore, the leader confirms the older roots when Manager.request fetches them.
 	if known := m.serversRoots(); out.Roots.Index < known.Index && known.Position(out.Roots.ActiveRootID) < 0 {
 		return nil, nil, fault.Newf(fault.Invalid,
 			"a server has signed with a root that is no longer trusted: check that all servers have a leader")

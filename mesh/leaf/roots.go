@@ -138,10 +138,11 @@ func related(a, b *ca.Roots) bool {
 	return a.TrustDomain == b.TrustDomain && slices.ContainsFunc(a.Roots, func(r ca.Root) bool { return b.Position(r.ID) >= 0 })
 }
 
-// offer adopts roots received from a server, and reports whether the roots changed. It ignores outdated roots. If the agent has
-// leaves, roots of an unrelated CA wait in m.offered, because they would invalidate all leaves at once. If an operator has dropped all
-// former roots, that is the purpose, so the new roots do not wait. That also holds for another CA, because a site may have been rebuilt
-// from a snapshot that lacks the stolen one. m.mu must be held.
+// offer adopts roots received from a server, and reports whether the roots changed. It ignores outdated roots.
+// If the agent has leaves, roots of an unrelated CA wait in m.offered, because they would invalidate all leaves at once.
+// If an operator has dropped all former roots, invalidation is intended, so the new roots are adopted immediately.
+// This applies even to the roots of a different CA, because a site may have been rebuilt from a snapshot that lacks the stolen CA.
+// m.mu must be held.
 func (m *Manager) offer(next *ca.Roots, rotated, fromLeader bool) bool {
 	have := m.roots.value
 	dropped := rotated && have != nil && (have.TrustDomain == next.TrustDomain || len(next.Roots) == 1)

@@ -162,7 +162,7 @@ func (s *State) At(index uint64) *State {
 	return c
 }
 
-// Rotated reports whether the active root is younger than the CA. That is not so in a CA that was just created after a loss of data.
+// Rotated reports whether the active root is newer than the CA itself. It is false for a CA that was just created after data loss.
 func (s *State) Rotated() bool {
 	root := s.Roots.Active()
 	return root != nil && root.CreateIndex > s.Config.CreateIndex

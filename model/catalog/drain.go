@@ -10,8 +10,9 @@ import (
 // MaxDrain is the maximum duration of a drain.
 const MaxDrain = 72 * time.Hour
 
-// drainedNodeKey is the key of Drain.NodeMeta that selects a node by its name. It is no valid key of a node's metadata, so release
-// 0.3.0 drains nothing. That release would skip a new field of Drain, and then drain the whole datacenter.
+// drainedNodeKey is the key of Drain.NodeMeta that selects a node by its name.
+// It is not a valid node metadata key, so release 0.3.0 drains nothing.
+// A new field in Drain would be unsafe: that release would ignore the field and drain the whole datacenter.
 const drainedNodeKey = "consul:node"
 
 // Drain temporarily removes instances from DNS answers. It applies only to the datacenter that stores it. An instance is drained if

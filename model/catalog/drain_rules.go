@@ -26,7 +26,8 @@ func TooManyDrains() error {
 type DrainOrder struct {
 	Zone     string
 	NodeMeta map[string]string
-	// Node selects one node by its name. It excludes Zone and NodeMeta, so that release 0.3.0, which skips it, refuses the order.
+	// Node selects one node by its name. It cannot be combined with Zone or NodeMeta.
+	// Release 0.3.0 ignores this field, so it sees no selector and refuses the order.
 	Node string `json:",omitempty" cbor:",omitempty"`
 	// WholeDatacenter drains all nodes, and cannot be combined with Zone or NodeMeta. It must be explicit, so that a forgotten
 	// selector does not drain everything.
@@ -36,7 +37,7 @@ type DrainOrder struct {
 	For             time.Duration
 }
 
-// Validate returns a fault.Invalid error that names the wrong field.
+// Validate returns a fault.Invalid error that identifies the invalid field.
 func (o *DrainOrder) Validate() error {
 	bad := func(format string, args ...any) error {
 		return fault.Newf(fault.Invalid, "invalid drain: "+format, args...)

@@ -18,7 +18,7 @@ type Policy struct {
 	MaxStale   time.Duration `cbor:",omitempty"`
 	Everywhere bool          `cbor:",omitempty"` // the "*" entry's Failover also covers services that this datacenter lacks
 
-	// LastResortBelow is the percentage of healthy instances below which LastResort begins, if no other level can take the traffic.
+	// LastResortBelow is the percentage of healthy instances below which LastResort applies, if no other level can take the traffic.
 	LastResortBelow int `cbor:",omitempty"`
 
 	Own             bool `cbor:",omitempty"` // the service has its own traffic-policy entry

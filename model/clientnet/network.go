@@ -11,7 +11,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Network says where the clients of an IP network are. It is an element of dns_config.client_localities, and of the config entry
+// Network specifies the location of the clients in an IP network. It is an element of dns_config.client_localities, and of the config entry
 // client-networks.
 type Network struct {
 	CIDR       string `json:",omitempty" level:"8"` // in an agent's file, this is the key

@@ -10,7 +10,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// Place is where a client is, as one agent sees it.
+// Place is a client's location from one agent's point of view.
 type Place struct {
 	Number   uint16 // identifies the place within its Table; 0 for a client outside all networks
 	WAN      bool
@@ -18,7 +18,7 @@ type Place struct {
 	Locality catalog.Locality
 }
 
-// Away reports whether any name may have another answer for p than for the agent's own machine.
+// Away reports whether a client at p may get a different answer for any name than the agent's own machine gets.
 func (p *Place) Away() bool { return p.WAN || p.Home != "" }
 
 // Table finds the Place of an address. It is immutable.
@@ -42,8 +42,8 @@ func numberOf(a netip.Addr) number {
 	return number{binary.BigEndian.Uint64(b[:8]), binary.BigEndian.Uint64(b[8:])}
 }
 
-// NewTable returns the table for an agent of the given datacenter. The networks of the agent's file win over those of the config
-// entry, and within each list the longest prefix wins. Invalid networks are ignored.
+// NewTable returns the table for an agent of the given datacenter. Networks in the agent's configuration file take precedence over those
+// in the config entry, and within each list the longest prefix wins. Invalid networks are ignored.
 func NewTable(datacenter string, file, entry []Network) *Table {
 	t := &Table{places: []Place{{}}}
 	numbers := map[Place]uint16{}
@@ -64,7 +64,7 @@ func NewTable(datacenter string, file, entry []Network) *Table {
 			shared.add(n.CIDR, numbers[p])
 		}
 	}
-	// A default route in the config entry must not move the local programs of every agent.
+	// A default route in the config entry must not change the location of programs on the agent's own machine.
 	shared.add("127.0.0.0/8", 0)
 	shared.add("::1/128", 0)
 	borders := slices.Concat(own.borders, shared.borders, []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()})
@@ -91,7 +91,7 @@ func (t *Table) spansOf(a netip.Addr) *[]span {
 // Empty reports whether the table has no networks.
 func (t *Table) Empty() bool { return len(t.places) == 1 }
 
-// AnyAway reports whether some network's Place is away.
+// AnyAway reports whether Place.Away is true for any network.
 func (t *Table) AnyAway() bool { return t.away }
 
 // Find returns the place of a client, whose address may be the zero Addr. It does not allocate.
@@ -163,7 +163,7 @@ func (l *layer) add(cidr string, place uint16) {
 	}
 }
 
-// find returns the place of the longest network that contains a, or 0.
+// find returns the place of the most specific network that contains a, or 0.
 func (l *layer) find(a netip.Addr) uint16 {
 	for length := a.BitLen(); length >= 0; length-- {
 		if !l.lengths[length] {

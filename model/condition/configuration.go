@@ -8,7 +8,7 @@ import (
 // maxErrorText is how many characters of an error a condition quotes.
 const maxErrorText = 600
 
-// Configuration compares a running agent with its files. It is the body of GET /v1/agent/configuration.
+// Configuration compares a running agent with its configuration files. It is the body of GET /v1/agent/configuration.
 type Configuration struct {
 	Unit        string   `json:",omitempty"` // the packaged systemd unit that reads the files
 	ReloadError string   `json:",omitempty"` // why the latest reload failed

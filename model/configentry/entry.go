@@ -165,7 +165,7 @@ func CheckKind(name string) error {
 // of silently dropping the field.
 const NewerPolicy = KindTrafficPolicy + " with Everywhere"
 
-// ThresholdPolicy is like NewerPolicy for LastResortBelow and a server of release 0.4.0.
+// ThresholdPolicy is like NewerPolicy, but for a policy that sets LastResortBelow, which a 0.4.0 server does not support.
 const ThresholdPolicy = KindTrafficPolicy + " with LastResortBelow"
 
 // ExplainOldServer adds upgrade advice to the error with which an older server rejects a newer kind. It recognizes that error

@@ -7,7 +7,7 @@ import (
 	"consul.internal/model/clientnet"
 )
 
-// ClientNetworks tells the agents of all datacenters where DNS clients without an agent are.
+// ClientNetworks tells the agents of all datacenters the locations of DNS clients that run no agent.
 type ClientNetworks struct {
 	Networks []clientnet.Network `json:",omitempty" level:"8"`
 }

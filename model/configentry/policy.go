@@ -74,7 +74,7 @@ func (e *Entry) WithoutEverywhere() *Entry {
 }
 
 // HasThreshold reports whether e is a traffic policy that sets LastResortBelow, a field that release 0.4.0 does not support. A value
-// of 0 counts, because it overrides that of the policy "*". e may be nil.
+// of 0 counts, because it overrides the value in the "*" policy. e may be nil.
 func (e *Entry) HasThreshold() bool { return e.policy().LastResortBelow != nil }
 
 // WithoutThreshold returns a copy of the traffic policy e without LastResortBelow, so that release 0.4.0 can read it.

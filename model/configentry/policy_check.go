@@ -127,7 +127,7 @@ func (p *TrafficPolicy) checkSplit(service string) error {
 	return nil
 }
 
-// check returns an error that begins with the name of the wrong field.
+// check returns an error that begins with the name of the invalid field.
 func (l Leg) check() error {
 	switch weight := valueOf(l.Weight); {
 	case !(weight >= 0 && weight <= maxLegWeight): // also true for NaN

@@ -12,8 +12,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// AddressWarnings warns about each address of a service or node that DNS would return as a CNAME record which leads nowhere.
-// what is "service" or "node".
+// AddressWarnings warns about each address of a service or node that DNS would return as a CNAME record with an unresolvable target.
+// The what argument is "service" or "node".
 func AddressWarnings(what, name, address string, tagged map[string]catalog.ServiceAddress) (list warning.List) {
 	all := []string{address}
 	for _, tag := range slices.Sorted(maps.Keys(tagged)) {
@@ -39,5 +39,5 @@ var (
 	onlyNumbers = regexp.MustCompile(`^[0-9.]+$`)
 )
 
-// isHostName is false for a mistyped IPv4 address too.
+// isHostName reports whether s is a host name. A mistyped IPv4 address does not count as one.
 func isHostName(s string) bool { return hostName.MatchString(s) && !onlyNumbers.MatchString(s) }

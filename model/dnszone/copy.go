@@ -15,9 +15,9 @@ import (
 
 const (
 	maxNotes = 10
-	// typeSigning is the type in which BIND keeps the state of its signing.
+	// typeSigning is the record type in which BIND stores its signing state.
 	typeSigning = 65534
-	// guardedRecords is the number of records from which a zone is protected against mass deletion. A transfer that deletes more
+	// guardedRecords is the minimum number of records for a zone to be protected against mass deletion. A transfer that deletes more
 	// than a third of such a zone needs an operator's approval.
 	guardedRecords = 100
 )
@@ -42,7 +42,7 @@ type Receiver struct {
 	records, bytes int
 }
 
-// Receive begins a transfer. An incremental one changes the zone's records, and a full one replaces them.
+// Receive begins a transfer. An incremental transfer modifies the zone's records, and a full transfer replaces them.
 func (z *Zone) Receive(incremental bool) *Receiver {
 	if incremental {
 		return &Receiver{zone: z, e: z.Edit(), copy: Copy{Signed: z.Copy.Signed}}

@@ -13,8 +13,9 @@ import (
 // maxUncopied is the maximum number of names in Info.Uncopied.
 const maxUncopied = 10
 
-// Uncopied returns the first names that a secondary zone delegates to its own primary, and for which exists reports no zone. They
-// fail with that primary, although the copy is meant to outlast it. Active Directory delegates _msdcs in this way.
+// Uncopied returns the first names that a secondary zone delegates to its own primary, and for which exists reports no zone.
+// These names stop resolving when the primary fails, although the copy is meant to survive such a failure.
+// Active Directory delegates _msdcs in this way.
 func (z *Zone) Uncopied(exists func(zone string) bool) (names []string) {
 	if z.Settings.Type() != Secondary || z.Empty() {
 		return nil
@@ -62,7 +63,7 @@ func (z Description) uncopiedText(name string) (problem, remedy string) {
 	return problem, remedy
 }
 
-// Remarks describes what the copy of a secondary zone lacks.
+// Remarks describes what is missing from the copy of a secondary zone.
 func (z Description) Remarks() []string {
 	lines := z.Copy.Remarks()
 	for _, name := range z.Uncopied {

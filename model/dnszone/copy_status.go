@@ -24,7 +24,7 @@ type CopyStatus struct {
 	Notes   []string `cbor:",omitempty" json:",omitempty"` // describes the first omitted records
 }
 
-// Held describes a transfer that waits until somebody accepts it.
+// Held describes a transfer that is on hold until an operator accepts it.
 type Held struct {
 	ID      string // a fingerprint of the transfer's result
 	From    string
@@ -32,7 +32,7 @@ type Held struct {
 	Deletes int // the number of records that the transfer would delete
 }
 
-// UnixTime is a time in seconds. JSON has it in the format of RFC 3339.
+// UnixTime is a time in Unix seconds. It is encoded in JSON in RFC 3339 format.
 type UnixTime int64
 
 func (t UnixTime) String() string { return time.Unix(int64(t), 0).UTC().Format(time.RFC3339) }
@@ -98,7 +98,7 @@ func (h *Head) Readiness() (expired bool, err error) {
 	return h.Settings.Type() == Secondary && h.Copy.State(time.Now()) == CopyExpired, nil
 }
 
-// ForAgents returns the zone in the form that is pushed to agents. Agents of release 0.3.0 do not recognize an Empty zone, and
+// ForAgents returns the zone in the form that is pushed to agents. Agents that run release 0.3.0 do not recognize an Empty zone, and
 // would answer NXDOMAIN. An Empty zone therefore gets a wildcard CNAME that points to itself, which makes those agents answer
 // SERVFAIL.
 func (z *Zone) ForAgents() *Zone {

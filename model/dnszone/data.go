@@ -9,8 +9,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// This file has the rules for the data of each record type. The DNS library accepts much data that the RFCs forbid, and BIND
-// rejects a whole transfer for one such record. The rules are those of BIND 9.18; test/interop/records tests them against BIND.
+// This file validates the data of each record type.
+// The DNS library accepts a lot of data that the RFCs forbid, and one such record makes BIND reject a whole transfer.
+// The rules are those of BIND 9.18; test/interop/records tests them against BIND.
 
 // Types that BIND parses and the library does not know.
 const (

@@ -64,13 +64,13 @@ func (e *Editor) Configure(s Settings) { e.settings = s }
 // Restore marks the write as a restore of previously stored records. Finish then ignores the errors of Zone.CheckNew.
 func (e *Editor) Restore() { e.restores = true }
 
-// Touch makes the write count as a change, even if the zone stays as it is.
+// Touch makes the write count as a change, even if it does not modify the zone.
 func (e *Editor) Touch() { e.touched = true }
 
 // RaiseSerial sets a lower bound for the zone's new serial. The bound applies only if the write changes the zone. 0 has no effect.
 func (e *Editor) RaiseSerial(serial uint32) { e.least = latest(e.least, serial) }
 
-// At is Zone.At with the changes so far.
+// At is like Zone.At, but includes the changes made so far.
 func (e *Editor) At(name string) []*Set {
 	if sets, ok := e.changed[name]; ok {
 		return sets
@@ -78,7 +78,7 @@ func (e *Editor) At(name string) []*Set {
 	return e.base.At(name)
 }
 
-// Get is Zone.Get with the changes so far.
+// Get is like Zone.Get, but includes the changes made so far.
 func (e *Editor) Get(k Key) *Set { return find(e.At(k.Name), k) }
 
 // Put replaces a set. A set without data is deleted.
@@ -121,7 +121,7 @@ func (e *Editor) extend(s *Set) {
 	}
 }
 
-// Remove deletes the records of s that the zone has.
+// Remove deletes the records in s from the zone, if they exist.
 func (e *Editor) Remove(s *Set) {
 	if e.Get(s.Key()) == nil {
 		return

@@ -13,7 +13,7 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// Forward names the servers that answer a forwarded zone. Each entry is a text that ParseServer reads.
+// Forward lists the servers that answer a forwarded zone. Each entry is a string in the format that ParseServer accepts.
 type Forward struct {
 	Servers     []string            `cbor:",omitempty" json:",omitempty"`
 	Datacenters map[string][]string `cbor:",omitempty" json:",omitempty"` // overrides Servers for the agents of these datacenters
@@ -89,7 +89,7 @@ func notInDatacenter(r rune) bool {
 	return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_", r)
 }
 
-// NormalizeServers checks the servers of a forwarded zone, and returns each once in its canonical form.
+// NormalizeServers checks the servers of a forwarded zone, and returns them in canonical form, without duplicates.
 func NormalizeServers(texts []string) (out []string, err error) {
 	switch {
 	case len(texts) == 0:
@@ -113,7 +113,7 @@ func NormalizeServers(texts []string) (out []string, err error) {
 	return out, nil
 }
 
-// Server is one entry of a Forward: an address, or a name of the catalog.
+// Server is one entry of a Forward: an address, or a name in the catalog.
 type Server struct {
 	Address upstream.Address // if Name is empty
 	Name    string           // the canonical name of a service, a prepared query or a node
@@ -137,7 +137,7 @@ func ParseServer(text string) (s Server, err error) {
 	return s, nil
 }
 
-// String returns the text that ParseServer reads.
+// String formats s in the form that ParseServer accepts.
 func (s Server) String() string {
 	switch {
 	case s.Name == "":

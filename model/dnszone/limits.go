@@ -13,7 +13,7 @@ const (
 	MaxTTL         = 1<<31 - 1
 )
 
-// CheckLimits returns an error if storing next, a new or changed zone, would exceed a limit. A change that makes nothing larger
+// CheckLimits returns an error if storing next, a new or changed zone, would exceed a limit. A change that does not increase any size
 // always passes.
 func CheckLimits(all []*Zone, next *Zone) error {
 	zones, records, bytes, old := 1, next.records, next.bytes, new(Zone)

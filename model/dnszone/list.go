@@ -13,8 +13,8 @@ type List struct {
 	Zones []Listed // the zones that are not forwarded, sorted by name
 	// Forwarded is sorted by name. It is separate from Zones because release 0.3.0 would mistake forwarded zones for empty zones.
 	Forwarded []Listed `cbor:",omitempty"`
-	// Clients has the networks of the config entry client-networks. They travel with the zones, because an agent needs both before
-	// it can tell where to look for a name.
+	// Clients holds the networks of the client-networks config entry.
+	// They are sent with the zones, because an agent needs both before it can tell where to look up a name.
 	Clients []clientnet.Network `cbor:",omitempty"`
 	unknown bool
 }

@@ -9,7 +9,8 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// RefuseNetwork returns an error if the name for a new zone is a network, such as 10.0.0.0/24. The error names its reverse zone.
+// RefuseNetwork returns an error if the name for a new zone is a network, such as 10.0.0.0/24.
+// The error suggests the network's reverse zone.
 func RefuseNetwork(name string) error {
 	network, ok := parseNetwork(Display(name))
 	if !ok {

@@ -22,7 +22,7 @@ func (z *Zone) PatchFrom(old *Zone) *Patch {
 	return p
 }
 
-// Valid reports whether a patch from another process can be applied without harm.
+// Valid reports whether a patch from another process can be applied safely.
 func (p *Patch) Valid() bool {
 	return p != nil && p.Head.Name != "" && !slices.ContainsFunc(p.Sets, func(s *Set) bool { return s == nil || !Within(s.Name, p.Head.Name) })
 }

@@ -11,7 +11,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// This file has the HTTP API's representation of zones and records. In the API, names lack the final dot.
+// This file defines the HTTP API's representation of zones and records. In the API, names lack the final dot.
 
 // Description is a zone without its records.
 type Description struct {
@@ -53,13 +53,13 @@ func Absent(zone string) error {
 	return fault.Newf(fault.NotFound, `DNS zone %s does not exist: "consul dns zone list" shows those that do`, Display(zone))
 }
 
-// Means reports whether the user-written settings s equal stored once they are normalized.
+// Means reports whether the user-written settings s, once normalized, equal the stored settings.
 func (s Settings) Means(stored Settings) bool {
 	s, err := s.normalized()
 	return err == nil && s.Same(stored)
 }
 
-// Record is a Set as text.
+// Record is the text form of a Set.
 type Record struct {
 	Name       string
 	Type       Type     `json:",omitempty"`
@@ -77,7 +77,7 @@ type Listing struct {
 	Records []Record
 }
 
-// Step is a Change as text.
+// Step is the text form of a Change.
 type Step struct {
 	Verb Verb
 	Record

@@ -9,7 +9,7 @@ import (
 // This file chooses serial numbers. Two versions of a zone must never share a serial, because a secondary would apply an IXFR to
 // the wrong version.
 
-// Later reports whether serial a comes after b (RFC 1982). 0 is no serial, and comes before all others.
+// Later reports whether serial a comes after b (RFC 1982). The value 0 means "no serial" and comes before all others.
 func Later(a, b uint32) bool { return a != 0 && (b == 0 || int32(a-b) > 0) }
 
 func latest(a, b uint32) uint32 {

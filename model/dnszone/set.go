@@ -37,7 +37,7 @@ func (k Key) compare(o Key) int {
 	return cmp.Or(strings.Compare(k.Name, o.Name), cmp.Compare(k.Type, o.Type), strings.Compare(k.Datacenter, o.Datacenter))
 }
 
-// Set has the records of one name and type. It is immutable once it is in a Zone or a Patch. In a Patch, a set without data is a
+// Set holds the records of one name and type. It is immutable once it is in a Zone or a Patch. In a Patch, a set without data is a
 // deletion. The CBOR field names are short, because full names would make up most of an encoded zone.
 type Set struct {
 	Name        string `cbor:"n"`

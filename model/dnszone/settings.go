@@ -37,7 +37,7 @@ func (s Settings) Type() ZoneType {
 	return Writable
 }
 
-// Transfer names the secondaries of a zone. A TSIG key may permit transfers too.
+// Transfer lists the secondaries of a zone. A TSIG key may permit transfers too.
 type Transfer struct {
 	Allow     []string `cbor:",omitempty" json:",omitempty"` // networks that need no key, such as "10.0.0.0/24"
 	Notify    []string `cbor:",omitempty" json:",omitempty"` // addresses with ports

@@ -104,7 +104,7 @@ func quoteNAPTR(words []string) []string {
 	return words
 }
 
-// unquote takes numbers out of their quotes.
+// unquote removes the quotes around numbers.
 func unquote(words []string) []string {
 	for i, word := range words {
 		if number := strings.Trim(word, `"`); number != "" && word == `"`+number+`"` && only(number, digits+"+-.") {

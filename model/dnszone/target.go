@@ -22,7 +22,7 @@ const (
 	LostDot
 )
 
-// namesHost reports whether the data of the type names a host that must have addresses.
+// namesHost reports whether records of this type point to a host that must have addresses.
 func (t Type) namesHost() bool { return t == NS || uint16(t) == dns.TypeMX || uint16(t) == dns.TypeSRV }
 
 // Flaw returns the first flawed target name in s, with its flaw. The elsewhere function reports whether a name within the zone is

@@ -51,7 +51,7 @@ func (z *Zone) Sum() uint64 {
 	return z.sum
 }
 
-// Records returns the number of records, without the SOA and NS records of the apex.
+// Records returns the number of records, excluding the SOA and NS records of the apex.
 func (z *Zone) Records() int { return z.records }
 
 // Names returns the number of names for which HasName is true.

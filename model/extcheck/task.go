@@ -1,4 +1,4 @@
-// Package extcheck has the rules for external checks: health checks of nodes that run no agent.
+// Package extcheck contains the rules for external checks: health checks of nodes that run no agent.
 //
 // Such a check is stored in the catalog with its definition. The leader assigns each run to a checker, which is an agent with
 // external checks enabled.
@@ -17,7 +17,7 @@ import (
 	"consul.internal/model/definition"
 )
 
-// NodePrefix and the ID of a service make the name of the node on which "consul services register -external" puts it.
+// NodePrefix followed by a service ID is the name of the node on which "consul services register -external" registers the service.
 const NodePrefix = "external-"
 
 // The metadata and the check ID that consul-esm uses.

@@ -68,8 +68,8 @@ func (c *Change) By(accessor string) *Change {
 	return &copied
 }
 
-// Attribute records who made the changes of a raft log entry that has just been applied. Only entries with a Stamp
-// name the author themselves.
+// Attribute records who made the changes of a raft log entry that has just been applied.
+// This is needed because only entries with a Stamp contain their author.
 func (l *Log) Attribute(entry uint64, author Author) {
 	l.removals.attribute(entry, author)
 	if author.Accessor == "" {

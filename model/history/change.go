@@ -1,8 +1,9 @@
 // Package history records the changes to a server's state, without KV values and secrets.
 //
-// A Journal is the lasting history. It is replicated, and has a Revision with both versions for each change of what operators
-// configure. A Log also has the frequent changes, such as those of checks and keys, but no versions. Each server keeps its own Log
-// in memory, because replicating it would make every write larger.
+// A Journal is the persistent history.
+// It is replicated, and for each change to operator-configured data it holds a Revision with the old and new versions.
+// A Log also records frequent changes, such as those to checks and keys, but stores no versions.
+// Each server keeps its own Log in memory, because replicating it would make every write larger.
 package history
 
 import (
@@ -56,9 +57,9 @@ type Change struct {
 	Detail   string
 	// Accessor is the accessor ID of the token that made the change. It is set only on the server that was the leader at the time.
 	Accessor string `cbor:",omitempty"`
-	// Lasting means that the Journal has this change too.
+	// Lasting is set if the change is also recorded in the Journal.
 	Lasting bool `cbor:",omitempty"`
-	// Machine is set for the record of an enrolled machine, whose name is in Node. A server of release 0.4.0 sets neither.
+	// Machine is set for the record of an enrolled machine, whose name is in Node. A server that runs release 0.4.0 sets neither field.
 	Machine *Machine `cbor:",omitempty" json:"-"`
 	// Entry is the raft index of the log entry that made the change, or 0 if unknown. Committed is the index of the last log entry
 	// in the same transaction.

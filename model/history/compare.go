@@ -10,22 +10,22 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// Comparison shows what a change has done, or what its undo does.
+// Comparison shows the effect of a change, or of undoing it.
 type Comparison struct {
 	Entry
 	Differences []Difference
 	Omitted     int `json:",omitempty"` // record sets that Differences leaves out
-	// Notes says what an undo does not bring back.
+	// Notes lists what an undo does not restore.
 	Notes []string `json:",omitempty"`
 }
 
-// Difference has the old and the new value of a field or a record set, as lines of text.
+// Difference holds the old and the new value of a field or a record set, as lines of text.
 type Difference struct {
 	Field         string
 	Before, After []string `json:",omitempty"`
 }
 
-// Compare returns the differences between two versions of the object of e.
+// Compare returns the differences between two versions of e's object.
 func Compare(e Entry, before, after Version) Comparison {
 	const maxDifferences, maxBytes = 200, 256 << 10
 	c := Comparison{Entry: e, Differences: fieldDifferences(before, after)}
@@ -54,7 +54,7 @@ func Compare(e Entry, before, after Version) Comparison {
 	return c
 }
 
-// pairs returns each record set of two versions as it was before and after. A set is nil where it does not exist.
+// pairs returns the old and new version of each record set. A version is nil if the set does not exist in it.
 func pairs(before, after Version) map[dnszone.Key][2]*dnszone.Set {
 	sets := map[dnszone.Key][2]*dnszone.Set{}
 	for side, v := range []Version{before, after} {

@@ -13,7 +13,7 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// ID names a revision: "8812" in the datacenter that is asked, or "dc1:8812" in its primary.
+// ID identifies a revision: "8812" for the queried datacenter, or "dc1:8812" for its primary.
 type ID struct {
 	Datacenter string
 	Number     uint64
@@ -54,7 +54,7 @@ type Entry struct {
 	Versioned bool
 }
 
-// Entry returns r for a list. datacenter goes into the IDs, and may be "".
+// Entry converts r to a list entry. datacenter is included in the IDs, and may be "".
 func (r *Revision) Entry(datacenter string) Entry {
 	e := Entry{
 		ID: ID{datacenter, r.Number}, Time: time.UnixMilli(r.Stamp.Time).UTC(), Author: r.Stamp.Author, Kind: r.Kind, Verb: r.Verb,
@@ -66,7 +66,7 @@ func (r *Revision) Entry(datacenter string) Entry {
 	return e
 }
 
-// detail names the first few fields and record sets that have changed.
+// detail lists the first few fields and record sets that have changed.
 func (r *Revision) detail() string {
 	const most = 3
 	if r.Verb != Changed && r.Kind != Record && r.Kind != Config {
@@ -90,7 +90,7 @@ func (r *Revision) detail() string {
 	return strings.Join(names, ", ")
 }
 
-// Subject names the object, as in "traffic-policy web".
+// Subject returns the kind and name of the object, as in "traffic-policy web".
 func (e Entry) Subject() string {
 	switch e.Kind {
 	case Config:

@@ -9,23 +9,23 @@ import (
 // MaxAge is how long a Journal keeps a revision.
 const MaxAge = 30 * 24 * time.Hour
 
-// Journal is the lasting history. Its content depends only on the revisions that were added, so it is the same on all servers.
+// Journal is the persistent history. Its content depends only on the revisions that were added, so it is the same on all servers.
 //
-// A copy shares memory with the original. Adding to the copy does not disturb the readers of the original, but only the latest copy
-// may be added to.
+// A copy shares memory with the original.
+// Adding to the copy does not disturb the readers of the original, but revisions may be added only to the latest copy.
 type Journal struct {
 	groups [5]group
 	last   uint64 // the highest Number
 }
 
-// group has the revisions that share one limit, oldest first.
+// group holds the revisions that share one limit, oldest first.
 type group struct {
 	revisions []*Revision
 	bytes     int
 	dropped   int64 // the Stamp.Time up to which revisions may have been dropped
 }
 
-// groupOf returns the group of r and its limits. The groups keep frequent changes from pushing rare ones out.
+// groupOf returns the group of r and its limits. The groups keep frequent changes from evicting rare ones.
 func (j *Journal) groupOf(r *Revision) (g *group, count, bytes int) {
 	switch {
 	case r.Automatic():
@@ -50,7 +50,7 @@ func (j *Journal) Add(r *Revision) {
 	j.Load(r)
 }
 
-// Load appends r, which it may modify, and keeps the limits on count and bytes.
+// Load appends r, which it may modify, and enforces the limits on count and size.
 func (j *Journal) Load(r *Revision) {
 	j.last = max(r.Number, j.last+1)
 	r.Number = j.last
@@ -77,8 +77,8 @@ func (g *group) dropWhile(drop func() bool) {
 	}
 }
 
-// Loaded ends the loading of a snapshot. A snapshot does not say what was dropped, so a nearly full group is taken to have dropped
-// revisions up to its oldest one.
+// Loaded must be called after a snapshot has been loaded.
+// A snapshot does not record what was dropped, so a nearly full group is assumed to have dropped revisions up to its oldest one.
 func (j *Journal) Loaded() {
 	for i := range j.groups {
 		if len(j.groups[i].revisions) == 0 {
@@ -91,7 +91,8 @@ func (j *Journal) Loaded() {
 	}
 }
 
-// lostUntil returns the Stamp.Time up to which j may lack changes of records that came by a way, or by any way if via is "".
+// lostUntil returns the Stamp.Time up to which j may be missing record changes that were made through via.
+// If via is "", it considers all record changes.
 func (j *Journal) lostUntil(via Via, now time.Time) int64 {
 	lost := now.Add(-MaxAge).UnixMilli() - 1
 	for _, r := range []*Revision{{Kind: Record, Stamp: Stamp{Author: Author{Via: ViaUpdate}}}, {Kind: Record}, {Kind: Zone}} {
@@ -111,7 +112,7 @@ func (j *Journal) All() (all []*Revision) {
 	return all
 }
 
-// Get returns the revision with a number, or nil.
+// Get returns the revision with the given number, or nil.
 func (j *Journal) Get(number uint64) *Revision {
 	for _, g := range j.groups {
 		if i := slices.IndexFunc(g.revisions, func(r *Revision) bool { return r.Number == number }); i >= 0 {

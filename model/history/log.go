@@ -88,7 +88,7 @@ func New(now func() time.Time) *Log {
 	return l
 }
 
-// Removals returns the memory of removed names.
+// Removals returns the log's record of removed names.
 func (l *Log) Removals() *Removals { return &l.removals }
 
 // Reset forgets the changes, but not the removed names. It is called when the entire state has been replaced.

@@ -49,7 +49,8 @@ func (m *Removals) Mass(readable func(service string) bool) (all []MassRemoval) 
 	return all
 }
 
-// reported copies the reports with their missing names, so that Mass holds up no write while it sorts and checks rights.
+// reported copies the reports with their missing names, so that Removals.Mass does not block writes while it sorts and checks
+// permissions.
 func (m *Removals) reported() map[*MassRemoval][]Removal {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -70,7 +71,7 @@ func (m *Removals) reported() map[*MassRemoval][]Removal {
 	return all
 }
 
-// Missing returns how many services and names of zones the mass removals still lack.
+// Missing returns how many services and DNS names are still missing after the mass removals.
 func (m *Removals) Missing() (services, records int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

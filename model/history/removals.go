@@ -8,10 +8,11 @@ import (
 	"consul.internal/internal/notify"
 )
 
-// A name is removed when a service loses its last instance, or a name of a DNS zone its last record. The services are one scope, and
-// each zone is another. A removed name is recent for ten minutes, unless it returns. When a write leaves too many recent names in a
-// scope (see isMass), they all join a report. The report ends when most of its names have returned, or when all are forgotten. Its
-// names then count no longer, so that the rest of a repaired removal does not raise another report.
+// A name is removed when a service loses its last instance, or when a name in a DNS zone loses its last record.
+// The services form one scope, and each zone is another. A removed name is recent for ten minutes, unless it returns.
+// When a write leaves too many recent names in a scope (see isMass), they all join a report.
+// The report ends when most of its names have returned, or when all are forgotten.
+// Its names then no longer count, so that the remainder of a repaired removal does not trigger another report.
 //
 // For example, a zone has 30 names and loses one each second. The tenth starts a report, and the other twenty join it. The report
 // ends when the sixteenth name returns.
@@ -22,7 +23,7 @@ const (
 	RemovalMemory = time.Hour
 	// MassNames is the size of the smallest mass removal.
 	MassNames = 10
-	// massServices is the number of services that make a mass removal in a datacenter of any size.
+	// massServices is the number of services whose removal counts as a mass removal regardless of the datacenter's size.
 	massServices = 100
 	// serviceBytes limits the memory for removed services.
 	serviceBytes = 8 << 20
@@ -109,8 +110,8 @@ func (m *Removals) Reset() {
 	m.services, m.records = removalQueue{limit: serviceBytes}, removalQueue{limit: recordBytes}
 }
 
-// Record notes a change. Names must be in lower case. A server that catches up applies the entries of hours within a moment, so the
-// change is judged at the time of its entry.
+// Record notes a change. Names must be in lower case.
+// A server that catches up applies hours of log entries almost at once, so the change is evaluated at the time of its entry.
 func (m *Removals) Record(c NameChange) {
 	now := m.now()
 	if !c.Appended.IsZero() && c.Appended.Before(now) {
@@ -197,7 +198,7 @@ func (m *Removals) attribute(entry uint64, author Author) {
 	}
 }
 
-// isMass reports whether the recent names are a mass removal, if left names remain.
+// isMass reports whether the recently removed names amount to a mass removal. The left argument is the number of names that remain.
 func (s *scope) isMass(left int) bool {
 	n := s.recent
 	if len(s.reports) > 0 {
@@ -206,7 +207,7 @@ func (s *scope) isMass(left int) bool {
 	return (n >= MassNames && 3*n >= n+left) || (s.zone == "" && n >= massServices)
 }
 
-// report makes the recent names of s join its latest report, or a new one if that has no recent names.
+// report adds the recently removed names of s to the scope's latest report. If that report has no recent names, it starts a new report.
 func (q *removalQueue) report(s *scope) {
 	if n := len(s.reports); n == 0 || s.reports[n-1].recent == 0 {
 		s.reports = append(s.reports, new(report))

@@ -30,10 +30,10 @@ type savedRemoval struct {
 	Aged     bool `json:",omitempty"`
 }
 
-// Changed returns a channel that receives a value when Save has something new to return.
+// Changed returns a channel that receives a value when the result of Removals.Save changes.
 func (m *Removals) Changed() <-chan struct{} { return m.changed }
 
-// Save returns a copy of the removals. It leaves out the reports that have ended, and the names that count no longer.
+// Save returns a copy of the removals. It leaves out the reports that have ended, and the names that no longer count.
 func (m *Removals) Save() (out SavedRemovals) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -80,8 +80,9 @@ func (m *Removals) Load(saved SavedRemovals) {
 	}
 }
 
-// Reconcile notes which names have returned without a call of Record. For a zone, or for "", namesOf returns a function that reports
-// whether a name exists. It returns nil if the zone no longer exists.
+// Reconcile detects names that have returned without a call to Record.
+// namesOf takes a zone, or "" for the services, and returns a function that reports whether a name exists.
+// namesOf returns nil if the zone no longer exists.
 func (m *Removals) Reconcile(namesOf func(zone string) (exists func(name string) bool)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -14,7 +14,7 @@ type Stamp struct {
 	Undoes uint64 `cbor:"u,omitempty"` // the number of the revision that the entry takes back
 }
 
-// Revision is one change of one object in the lasting history. It is immutable once it is in a Journal.
+// Revision is one change of one object in the persistent history. It is immutable once it is in a Journal.
 type Revision struct {
 	// Number is the index of the log entry, or the next free number if an entry has changed several objects.
 	Number   uint64
@@ -28,16 +28,16 @@ type Revision struct {
 	Local bool `cbor:",omitempty"`
 	// Before and After are both empty if the object has a secret, or if the change was too large to keep.
 	Before, After Version `cbor:",omitzero"`
-	// LostKeys names the TSIG keys that a deleted zone had.
+	// LostKeys lists the TSIG keys that belonged to a deleted zone.
 	LostKeys []string `cbor:",omitempty"`
 }
 
 // Version is an object before or after a change. It is empty where the object does not exist.
 type Version struct {
-	// JSON is the object as the HTTP API shows it, without indexes and secrets. For a zone it has the settings, and it is empty if
+	// JSON is the object as the HTTP API shows it, without indexes and secrets. For a zone it contains the settings, and it is empty if
 	// only records have changed.
 	JSON []byte `cbor:",omitempty"`
-	// Sets has the record sets that the change has touched. They are shared with the zone.
+	// Sets holds the record sets that the change has touched. They are shared with the zone.
 	Sets []*dnszone.Set `cbor:",omitempty"`
 }
 
@@ -55,7 +55,7 @@ func LastingKinds() []Kind {
 // Versioned reports whether r has the versions that a comparison and an undo need.
 func (r *Revision) Versioned() bool { return !r.Before.IsZero() || !r.After.IsZero() }
 
-// Valid reports whether a revision from a snapshot can be used without harm.
+// Valid reports whether a revision from a snapshot can be used safely.
 func (r *Revision) Valid() bool {
 	return r != nil && !slices.Contains(r.Before.Sets, nil) && !slices.Contains(r.After.Sets, nil)
 }

@@ -11,7 +11,7 @@ import (
 
 // Selection chooses changes to the records of one zone.
 type Selection struct {
-	// Author has the Accessor of a token or the Name of a TSIG key. The zero value selects every author.
+	// Author holds the Accessor of a token or the Name of a TSIG key. The zero value selects every author.
 	Author Author
 	Since  time.Time // inclusive
 	Until  uint64    // the Number of the newest revision to select; 0 for no limit
@@ -34,9 +34,9 @@ func (s Selection) matches(r *Revision) bool {
 type Net struct {
 	Selected []*Revision // oldest first
 	Later    int         // changes that only Selection.Until has left out
-	// Sets has the record sets that differ from their version before the selected changes, in the order of their keys.
+	// Sets holds the record sets that differ from their version before the selected changes, in the order of their keys.
 	Sets []*NetSet
-	// LostUntil is the time up to which the history may lack changes that would be selected. It is zero if none is lacking.
+	// LostUntil is the time up to which the history may lack changes that would be selected. It is zero if no such change is missing.
 	LostUntil time.Time
 }
 
@@ -44,18 +44,19 @@ type Net struct {
 type NetSet struct {
 	Key           dnszone.Key
 	Before, After *dnszone.Set // before the first and after the last selected change; nil where the set does not exist
-	// Overwritten means that a change outside the selection has followed the first selected one. By is that change, or nil if the
-	// history lacks it.
+	// Overwritten means that a change outside the selection was made after the first selected change.
+	// The By field holds that change, or is nil if the history lacks it.
 	Overwritten bool
 	By          *Revision
 }
 
 // Net combines the selected changes to z.
 //
-// It follows each record set from its first selected change. Any other change from then on marks the set as overwritten, also if a
-// selected one comes after it. A change that the history has dropped shows as a version that differs from the preceding one. If
-// another change brings the first version back, as an undo does, the set starts afresh. The same undo can thus be repeated against an
-// author that was still running.
+// It follows each record set from its first selected change.
+// Any other change from then on marks the set as overwritten, even if a selected change comes after it.
+// A change that the history has dropped shows as a version that differs from the preceding one.
+// If another change brings the first version back, as an undo does, tracking of the set starts over.
+// The same undo can thus be repeated if the author was still making changes.
 func (j *Journal) Net(z *dnszone.Zone, s Selection, now time.Time) Net {
 	var net Net
 	lost := j.lostUntil(s.Author.Via, now)
@@ -92,7 +93,7 @@ func (j *Journal) Net(z *dnszone.Zone, s Selection, now time.Time) Net {
 	return net
 }
 
-// follow applies one revision to the sets that Net follows.
+// follow applies one revision to the sets that Journal.Net tracks.
 func follow(sets map[dnszone.Key]*NetSet, r *Revision, selected bool) {
 	for key, pair := range pairs(r.Before, r.After) {
 		set, before, after := sets[key], pair[0], pair[1]
@@ -111,18 +112,18 @@ func follow(sets map[dnszone.Key]*NetSet, r *Revision, selected bool) {
 	}
 }
 
-// sameWritten is like Set.Same, but takes a generated set for an absent one.
+// sameWritten is like Set.Same, but treats a generated set as absent.
 func sameWritten(a, b *dnszone.Set) bool {
 	return a.Same(b) || ((a == nil || a.Generated) && (b == nil || b.Generated))
 }
 
-// ZoneUndo shows the undo of a Selection.
+// ZoneUndo describes the effect of undoing a Selection.
 type ZoneUndo struct {
 	Zone string
-	// Since and Until make a later request select the same changes.
+	// Since and Until can be passed in a later request to select the same changes.
 	Since time.Time
 	Until uint64
-	// Changes counts the selected changes, and Written the record sets that the undo writes or deletes.
+	// Changes counts the selected changes. Written counts the record sets that the undo writes or deletes.
 	Changes, Written int
 	Differences      []Difference
 	Omitted          int `json:",omitempty"` // record sets that Differences leaves out

@@ -1,4 +1,4 @@
-// Package preview describes a change that is not made yet, and its effect on DNS.
+// Package preview describes a change that has not been made yet, and its effect on DNS.
 package preview
 
 import (
@@ -8,14 +8,14 @@ import (
 	"consul.internal/model/query"
 )
 
-// Path is the HTTP route that takes a Change and returns its Effect. It is not a parameter of the routes that write, because an
+// Path is the HTTP route that takes a Change and returns its Effect. It is not a parameter of the write routes, because an
 // earlier release would ignore the parameter and make the write.
 const Path = "/v1/internal/preview"
 
 // NewID is a placeholder for the ID that the servers would give to a new object.
 const NewID = "00000000-0000-0000-0000-000000000000"
 
-// Change is a write to assume. Exactly one field is set.
+// Change is a hypothetical write to preview. Exactly one field is set.
 type Change struct {
 	Entry       *Entry       `json:",omitempty"`
 	Intention   *Intention   `json:",omitempty"`
@@ -26,7 +26,7 @@ type Change struct {
 	EndDrain    string       `json:",omitempty"` // the drain's whole ID
 }
 
-// Entry writes the config entry Put. Without Put, it deletes the entry with Kind and Name.
+// Entry writes the config entry in Put. If Put is unset, it deletes the entry identified by Kind and Name.
 type Entry struct {
 	Put        *configentry.Entry
 	Kind, Name string
@@ -39,13 +39,13 @@ type Intention struct {
 	Intention intention.Intention
 }
 
-// Query replaces the prepared query with the ID by Put. Without an ID it creates a query, and without Put it deletes one.
+// Query replaces the prepared query identified by ID with Put. If ID is empty, it creates a query. If Put is unset, it deletes the query.
 type Query struct {
 	ID  string
 	Put *query.Query
 }
 
-// Zone changes a DNS zone. Without a Name, the zone is the closest one above the name in Step.
+// Zone changes a DNS zone. If Name is empty, the closest zone that encloses the name in Step is used.
 type Zone struct {
 	Name           string
 	Create, Delete bool
@@ -68,7 +68,7 @@ type Effect struct {
 	Datacenter string
 	Changed    int // names that would answer differently
 	Emptied    int // those of them that would lose their last address or record
-	// Names lists the changed names that the token may read, the emptied ones first. The list may be truncated.
+	// Names lists the changed names that the token may read, starting with those whose answers become empty. The list may be truncated.
 	Names []Name
 	Risks []string `json:",omitempty"` // reasons to ask first, apart from emptied names
 	Notes []string `json:",omitempty"` // effects outside DNS, and the warnings that the write would return

@@ -10,7 +10,7 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// EvidentRisks returns the risks that c has in any state. They are used when the servers cannot compute an Effect.
+// EvidentRisks returns the risks that c poses regardless of the current state. They are used when the servers cannot compute an Effect.
 func (c *Change) EvidentRisks() []string {
 	switch {
 	case c.Entry != nil:
@@ -49,7 +49,7 @@ func RemoteNames(before, after *configentry.Entry) []string {
 		strings.Join(lost, ", "))}
 }
 
-// Loss returns the risk of a write that deletes more than a third of a zone's records, or nil. A single record is no such risk.
+// Loss returns the risk of a write that deletes more than a third of a zone's records, or nil. Deleting a single record does not count.
 func Loss(zone string, deleted, records int) []string {
 	if deleted < 2 || 3*deleted <= records {
 		return nil
@@ -57,8 +57,7 @@ func Loss(zone string, deleted, records int) []string {
 	return []string{fmt.Sprintf("this deletes %d of the %d records of DNS zone %s", deleted, records, dnszone.Display(zone))}
 }
 
-// Hiding returns the risk of a zone that hides a top-level domain, or nil. The domains that are customary in private networks are no
-// such risk.
+// Hiding returns the risk of a zone that hides a top-level domain, or nil. Domains that are customary in private networks do not count.
 func Hiding(zone string, s dnszone.Settings) []string {
 	name := dnszone.Display(zone)
 	private := strings.Fields("consul corp example home internal intranet invalid lan local localdomain private test")

@@ -8,12 +8,12 @@ import (
 	"consul.internal/model/condition"
 )
 
-// Awaited describes servers that have no data, and wait for the other enrolled servers before they bootstrap a cluster.
+// Awaited describes servers that have no data and are waiting for the other enrolled servers before they bootstrap a cluster.
 type Awaited struct {
 	Waiting, Missing []string // node names
 }
 
-// Awaited returns whom the servers with the given names wait for, or nil if the site has no other servers.
+// Awaited returns the servers that the named servers are waiting for, or nil if the site has no other servers.
 func (l *Ledger) Awaited(site Site, waiting []string) *Awaited {
 	var missing []string
 	for _, m := range l.ServersOf(site) {
@@ -28,7 +28,7 @@ func (l *Ledger) Awaited(site Site, waiting []string) *Awaited {
 	return &Awaited{Waiting: slices.Sorted(slices.Values(waiting)), Missing: missing}
 }
 
-// Conditions names the missing servers, and the way to go on without them. a may be nil.
+// Conditions lists the missing servers and explains how to proceed without them. The receiver may be nil.
 func (a *Awaited) Conditions() (l condition.List) {
 	if a == nil {
 		return nil

@@ -13,7 +13,7 @@ import (
 )
 
 // beacon tells a client agent where a server of its rebuilt site is. The site's intermediate signs it, because that is the only key
-// which the new server and all client agents are sure to have in common. A beacon only makes the agent try an exchange, so a
+// that the new server and all client agents are guaranteed to share. A beacon only makes the agent try an exchange, so a
 // replay does no harm.
 type beacon struct {
 	Server    netip.AddrPort
@@ -26,7 +26,7 @@ func (b *beacon) digest() []byte {
 	return sum[:]
 }
 
-// Beacon returns the packet that leads the client agents of a rebuilt site to this server's port.
+// Beacon returns the packet that directs the client agents of a rebuilt site to this server's port.
 func (id *Identity) Beacon(server netip.AddrPort) ([]byte, error) {
 	r := id.Ledger.Rebuild
 	key, err := parseKey(r.Issuer.Key)
@@ -40,7 +40,7 @@ func (id *Identity) Beacon(server netip.AddrPort) ([]byte, error) {
 	return json.Marshal(b)
 }
 
-// ReadBeacon returns the server port in a beacon of this machine's site.
+// ReadBeacon returns the server port in a beacon from this machine's site.
 func (id *Identity) ReadBeacon(packet []byte) (server netip.AddrPort, _ error) {
 	var b beacon
 	if json.Unmarshal(packet, &b) != nil || b.Epoch < id.Ledger.EpochOf(id.Self.Site) || len(id.Chain) < 2 {

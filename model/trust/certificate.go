@@ -38,11 +38,11 @@ func isIntermediate(c *x509.Certificate) bool {
 	return hasUnit(c, unitDatacenter) || hasUnit(c, unitBranch)
 }
 
-// IsEnrolled reports whether a chain has the intermediate of a site. It verifies nothing.
+// IsEnrolled reports whether a chain contains a site's intermediate. It verifies nothing.
 func IsEnrolled(chain []*x509.Certificate) bool { return slices.ContainsFunc(chain, isIntermediate) }
 
 // Certify returns the chain of a machine: a new leaf, the site's intermediate, and all roots from the newest to the oldest.
-// The leaf has what is needed to record the machine again.
+// The leaf contains enough information to recreate the machine's record.
 func (l *Ledger) Certify(m *Machine, public crypto.PublicKey, now time.Time) ([][]byte, error) {
 	issuer, err := l.IssuerOf(m.Site, now)
 	if err != nil {
@@ -72,7 +72,7 @@ func (l *Ledger) Certify(m *Machine, public crypto.PublicKey, now time.Time) ([]
 	return chain, err
 }
 
-// claimOf returns the machine that a chain names, and verifies no signature. It returns nil unless the second certificate is
+// claimOf returns the machine that a chain identifies, without verifying any signature. It returns nil unless the second certificate is
 // the chain's only intermediate: a site must neither use its intermediate as a leaf, nor sign the intermediate of another site.
 func claimOf(chain []*x509.Certificate) *Machine {
 	if slices.IndexFunc(chain, isIntermediate) != 1 || slices.ContainsFunc(chain[2:], isIntermediate) {
@@ -96,7 +96,7 @@ func epochOf(leaf *x509.Certificate) Epoch {
 	return 0
 }
 
-// Certified returns the machine that a chain names, or nil unless the chain leads to the root with the given KeyID. It ignores
+// Certified returns the machine that a chain identifies, or nil unless the chain leads to the root with the given KeyID. It ignores
 // all dates, so that machines with expired certificates can renew them.
 func Certified(chain []*x509.Certificate, root string) *Machine {
 	end := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return KeyID(c.RawSubjectPublicKeyInfo) == root })
@@ -111,8 +111,8 @@ func Certified(chain []*x509.Certificate, root string) *Machine {
 	return claimOf(chain)
 }
 
-// Recognize returns the peer of an exchange, which has proved the key of the chain's leaf. A recorded key is enough.
-// Any other key needs a certificate below the newest root.
+// Recognize identifies the peer of an exchange, which has proved possession of the leaf's private key.
+// A key that is recorded in the ledger is sufficient. Any other key needs a certificate that chains to the newest root.
 func (l *Ledger) Recognize(chain []*x509.Certificate) (*Machine, error) {
 	m := claimOf(chain)
 	if m != nil {
@@ -131,13 +131,13 @@ func (l *Ledger) Recognize(chain []*x509.Certificate) (*Machine, error) {
 	return m, m.Validate()
 }
 
-// ErrRevoked is the error for a revoked machine.
+// ErrRevoked returns the error for a revoked machine.
 func ErrRevoked(m *Machine) error {
 	return fault.Newf(fault.Denied, "machine %.140q of datacenter %.80q is revoked: enrol it again with a new key and a new invitation",
 		m.Name, m.Site.Datacenter)
 }
 
-// endsAtReplacedRoot reports whether a verified chain has one of the ledger's roots, but not the newest.
+// endsAtReplacedRoot reports whether a verified chain contains one of the ledger's roots, but not the newest.
 func (l *Ledger) endsAtReplacedRoot(chain []*x509.Certificate) bool {
 	inChain := func(r Root) bool {
 		return slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return bytes.Equal(c.Raw, r.Cert) })
@@ -145,7 +145,8 @@ func (l *Ledger) endsAtReplacedRoot(chain []*x509.Certificate) bool {
 	return !inChain(l.newestRoot()) && slices.ContainsFunc(l.Roots, inChain)
 }
 
-// Permit returns an error unless the peer with a verified chain may have a connection with this machine. link is set for a link.
+// Permit returns an error unless the peer, whose chain has been verified, may be connected to this machine.
+// The link argument is true for a federation link.
 func (id *Identity) Permit(chain []*x509.Certificate, link bool) error {
 	replaced := id.Ledger.endsAtReplacedRoot(chain)
 	if !IsEnrolled(chain) && (!replaced || id.Ledger.Adopted) {

@@ -11,16 +11,17 @@ import (
 const (
 	// MaxSkew is how far the clocks of two machines may differ. Beyond it, a machine cannot enrol, and an enrolled one reports a fault.
 	MaxSkew = time.Hour
-	// Backdate is how long before its signing a certificate is valid. It covers a hardware clock in local time, and one that stood
-	// still for days.
+	// Backdate is how far a certificate's validity starts before the time of signing.
+	// It allows for a hardware clock that is set to local time, or that has been stopped for days.
 	Backdate = 7 * day
-	// unsetClock is how far before its enrolment a machine's clock is certainly wrong, as in 1970. A smaller difference may come from
-	// a clock that was ahead at the enrolment.
+	// unsetClock is how far a machine's clock must be behind its enrolment time to be certainly wrong, for example in 1970.
+	// A smaller difference may come from a clock that was ahead at the enrolment.
 	unsetClock = 20 * 365 * day
 )
 
-// Anchors returns the roots with which a machine verifies its peers. Their start is not checked, as RFC 5280 allows for trust anchors.
-// Servers can sign all other certificates again after a clock was corrected, but a new root needs a leader, and so connections.
+// Anchors returns the roots with which a machine verifies its peers.
+// The start of their validity is not checked, as RFC 5280 allows for trust anchors. Servers can reissue all other certificates after a
+// clock is corrected, but creating a root requires a leader, and therefore working connections.
 func (l *Ledger) Anchors(now time.Time) ([]*x509.Certificate, error) {
 	roots, err := x509.ParseCertificates(slices.Concat(l.Trusted(now)...))
 	for _, root := range roots {
@@ -29,11 +30,12 @@ func (l *Ledger) Anchors(now time.Time) ([]*x509.Certificate, error) {
 	return roots, err
 }
 
-// Clock has the facts that point to a wrong clock.
+// Clock holds the evidence that a clock is wrong.
 type Clock struct {
 	Starts     time.Time `json:",omitzero"` // when the machine's certificate and its intermediate are both valid
 	RootStarts time.Time `json:",omitzero"`
-	// Skew is how far this machine's clock is ahead of that of the server SkewTo. Both are set only beyond MaxSkew.
+	// Skew is how far this machine's clock is ahead of the clock of the server named in SkewTo.
+	// Both fields are set only if the skew exceeds MaxSkew.
 	Skew   time.Duration `json:",omitempty"`
 	SkewTo string        `json:",omitempty"`
 }

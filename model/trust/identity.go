@@ -12,15 +12,15 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Identity is all that an enrolled machine keeps in identity_dir. It is immutable once it is shared.
+// Identity holds everything that an enrolled machine keeps in identity_dir. It is immutable once it is shared.
 type Identity struct {
 	Self   Machine
 	Key    []byte   // PKCS #8
 	Chain  [][]byte // see Ledger.Certify
 	Ledger *Ledger
-	// Contacts has the server ports at which the machine can make an exchange, by datacenter. They work without gossip.
+	// Contacts lists, by datacenter, the server ports that the machine can contact for an exchange. They are usable without gossip.
 	Contacts map[string][]string `json:",omitempty"`
-	// Fetched has the secrets that the servers have given out in place of the derived ones.
+	// Fetched holds the secrets that the servers have issued to replace the derived secrets.
 	Fetched Tokens `json:",omitzero"`
 	// Management is the secret with which the first server bootstraps the ACLs. It is removed afterwards.
 	Management string `json:",omitempty"`
@@ -28,10 +28,10 @@ type Identity struct {
 	NewSite bool `json:",omitempty"`
 }
 
-// Seed returns what Machine.Secrets needs.
+// Seed returns the seed to pass to Machine.Secrets.
 func (id *Identity) Seed() []byte { return derive(id.Key, "seed of tokens") }
 
-// Derived returns the first secrets of the machine's ACL tokens.
+// Derived returns the initial secrets of the machine's ACL tokens.
 func (id *Identity) Derived() Tokens { return id.Self.Secrets(id.Seed()) }
 
 // Secrets returns the machine's ACL tokens.
@@ -45,7 +45,7 @@ func (id *Identity) TakeSecrets(t Tokens) {
 	}
 }
 
-// TakeNewerSecrets is like TakeSecrets, but takes only the secrets of a later generation than the present ones.
+// TakeNewerSecrets is like TakeSecrets, but takes only the secrets whose generation is later than that of the current secrets.
 func (id *Identity) TakeNewerSecrets(t Tokens) {
 	accessors, present := id.Self.Accessors, id.Secrets()
 	newer := func(accessor, present, offered string) string {
@@ -63,7 +63,7 @@ func (id *Identity) TakeNewerSecrets(t Tokens) {
 	})
 }
 
-// Certificate returns what the machine presents in a handshake. Before the enrolment, that is a self-signed certificate.
+// Certificate returns the certificate that the machine presents in a handshake. Before enrolment, it is self-signed.
 func (id *Identity) Certificate() (*tls.Certificate, error) {
 	key, err := parseKey(id.Key)
 	if err != nil {
@@ -82,8 +82,8 @@ func (id *Identity) Certificate() (*tls.Certificate, error) {
 	return c, err
 }
 
-// NeedsRenewal reports whether the certificate has a replaced root, or is between 20 and 40 days old. The exact age is random,
-// so that machines which enrol together do not renew together.
+// NeedsRenewal reports whether the certificate chains to a replaced root, or has reached its renewal age.
+// That age is random, between 20 and 40 days, so that machines which enrol together do not renew together.
 func (id *Identity) NeedsRenewal(now time.Time) bool {
 	if len(id.Chain) < 3 || !bytes.Equal(id.Chain[2], id.Ledger.newestRoot().Cert) {
 		return true
@@ -103,7 +103,7 @@ func (id *Identity) NeedsRenewal(now time.Time) bool {
 	return now.Sub(leaf.NotAfter.Add(-leafLife)) > earliest+chance
 }
 
-// SignOwn gives a server a new certificate.
+// SignOwn issues a new certificate to this server.
 func (id *Identity) SignOwn(now time.Time) error {
 	key, err := parseKey(id.Key)
 	if err != nil {
@@ -125,7 +125,7 @@ type Founding struct {
 	LAN, WAN  []string // its gossip keys
 }
 
-// Found returns the identity of a federation's first server.
+// Found creates a federation and returns the identity of its first server.
 func Found(f Founding, now time.Time) (*Identity, error) {
 	l, err := (&Ledger{Domain: f.Domain}).NextRoot(now, false)
 	if err != nil {
@@ -142,7 +142,7 @@ func Found(f Founding, now time.Time) (*Identity, error) {
 	return id, err
 }
 
-// Revoking returns a ledger that revokes machines in a merge.
+// Revoking returns a ledger that, when merged, revokes the given machines.
 func Revoking(machines []*Machine, now time.Time) *Ledger {
 	var revoked []*Machine
 	for _, m := range machines {

@@ -14,7 +14,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Role says what an invitation makes of a machine.
+// Role is the role that an invitation assigns to a machine.
 type Role string
 
 const (
@@ -45,7 +45,7 @@ func HashOf(secret []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// ID is public, and names the invitation in commands and logs.
+// ID returns the invitation's public identifier, which is used in commands and logs.
 func (i *Invitation) ID() string { return i.Hash[:min(len(i.Hash), 12)] }
 
 // Validate implements generic.Value.
@@ -63,7 +63,7 @@ func (i *Invitation) Validate() error {
 	return cmp.Or(CheckDatacenter(i.Site.Datacenter), CheckServices(i.Services))
 }
 
-// Usage sums up the machines that came by one invitation.
+// Usage summarizes the machines that enrolled with one invitation.
 type Usage struct {
 	Machines  int
 	Cancelled bool // by a command, or by the revocation of one of the machines
@@ -81,7 +81,8 @@ func (l *Ledger) Usages() map[string]Usage {
 	return all
 }
 
-// UsagesOf is like Usages for some invitations. Its result does not grow with the invitations that were used up.
+// UsagesOf is like Usages, but only for the given invitations.
+// The size of its result does not depend on how many invitations have been used up.
 func (l *Ledger) UsagesOf(invitations ...*Invitation) map[string]Usage {
 	some := map[string]Usage{}
 	for _, i := range invitations {
@@ -100,7 +101,7 @@ func (u Usage) with(m *Machine) Usage {
 	return Usage{u.Machines + 1, u.Cancelled || !m.Revoked.IsZero()}
 }
 
-// Refusal returns nil if another machine can enrol. An invitation that is no longer stored has only its Hash.
+// Refusal returns the reason why no further machine can enrol, or nil. For an invitation that is no longer stored, only Hash is set.
 func (i *Invitation) Refusal(u Usage, now time.Time) error {
 	var cause string
 	switch {
@@ -137,7 +138,8 @@ func NewSecret() []byte { return random(secretSize) }
 // ID returns the ID of the invitation.
 func (c *Code) ID() string { return (&Invitation{Hash: HashOf(c.Secret)}).ID() }
 
-// Encode returns the string, which has the secret. The method is not called String, so that no log prints it by accident.
+// Encode returns the code as a string, which contains the secret.
+// The method is not called String, so that the secret is not logged by accident.
 func (c *Code) Encode() string {
 	b := append(slices.Clone(c.Secret), strings.Join(append([]string{c.Root, c.Datacenter}, c.Servers...), " ")...)
 	return codePrefix + base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Keyring has the gossip keys of one pool.
+// Keyring holds the gossip keys of one pool.
 type Keyring struct {
 	Keys       []string `json:",omitempty"` // in base64; the first key encrypts
 	Next       string   `json:",omitempty"` // the key that a running rotation ends with
@@ -15,7 +15,8 @@ type Keyring struct {
 	Exposures int
 }
 
-// NewKeyring returns a keyring with the keys of an existing pool, which are outdated from the start. Without keys, it has a random one.
+// NewKeyring returns a keyring with the keys of an existing pool, which count as outdated immediately.
+// If no keys are given, it generates a random key.
 func NewKeyring(keys []string, exposures int) Keyring {
 	if len(keys) > 0 {
 		return Keyring{Keys: keys, Generation: 1}
@@ -25,10 +26,10 @@ func NewKeyring(keys []string, exposures int) Keyring {
 
 func newGossipKey() string { return base64.StdEncoding.EncodeToString(random(32)) }
 
-// Settled reports whether no rotation runs, and none is due.
+// Settled reports whether no rotation is in progress or due.
 func (k Keyring) Settled(exposures int) bool { return k.Next == "" && k.Exposures == exposures }
 
-// Rotate takes the next of three steps: install a new key, encrypt with it, and remove all other keys.
+// Rotate performs the next of the three rotation steps: install a new key, encrypt with it, and remove all other keys.
 func (k Keyring) Rotate(exposures int) Keyring {
 	switch {
 	case k.Next == "":

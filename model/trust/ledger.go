@@ -11,7 +11,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// Ledger is what an agent knows about the enrolled federation. It is immutable. For says which agent has which fields.
+// Ledger is what an agent knows about the enrolled federation. It is immutable. Ledger.For determines which fields each agent receives.
 type Ledger struct {
 	Domain string // of the names in certificates
 	// Adopted is set if the federation existed before enrolment, and so may have agents that are not enrolled.
@@ -30,7 +30,7 @@ type Ledger struct {
 	Rebuild   Rebuild `json:",omitzero"`
 }
 
-// Of returns a ledger that adds records to another ledger in a merge.
+// Of returns a ledger that, when merged into another ledger, adds the given records.
 func Of(machines ...*Machine) *Ledger {
 	l := &Ledger{Servers: map[string]*Machine{}, Clients: map[string]*Machine{}}
 	for _, m := range machines {
@@ -56,7 +56,7 @@ func (l *Ledger) Machines() iter.Seq[*Machine] {
 	}
 }
 
-// Machine returns the record with an ID, or nil.
+// Machine returns the record with the given ID, or nil.
 func (l *Ledger) Machine(id string) *Machine { return cmp.Or(l.Servers[id], l.Clients[id]) }
 
 // IsRevoked reports whether the machine or its site is revoked, or whether a rebuild has replaced it. m may come from a certificate.
@@ -76,7 +76,7 @@ func (l *Ledger) Revoked() (all []*Machine) {
 	return all
 }
 
-// Named returns the machines of a site that have a name and are not revoked. Only a loss of data can make that more than one.
+// Named returns the site's machines that have the given name and are not revoked. There can be more than one only after data loss.
 func (l *Ledger) Named(site Site, name string) (all []*Machine) {
 	for m := range l.Machines() {
 		if strings.EqualFold(m.Name, name) && m.Site == site && !l.IsRevoked(m) {
@@ -117,7 +117,7 @@ func (l *Ledger) Sites() (all []Site) {
 	return slices.Compact(all)
 }
 
-// Branches returns the names of all branches. A revoked branch stays in the set, because calls to it may still be on their way.
+// Branches returns the names of all branches. A revoked branch stays in the set, because calls to it may still be in flight.
 func (l *Ledger) Branches() map[string]bool {
 	names := map[string]bool{}
 	for _, m := range l.Servers {
@@ -128,7 +128,7 @@ func (l *Ledger) Branches() map[string]bool {
 	return names
 }
 
-// Exposures counts the events that outdate a site's gossip keys: each root, and each revoked machine that had the key.
+// Exposures counts the events that make a site's gossip keys outdated: each root, and each revoked machine that had the key.
 func (l *Ledger) Exposures(site Site) (lan, wan int) {
 	lan, wan = len(l.Roots), len(l.Roots)
 	for m := range l.Machines() {
@@ -145,13 +145,13 @@ func (l *Ledger) Exposures(site Site) (lan, wan int) {
 	return lan, wan
 }
 
-// Version tells other agents whether an exchange would bring them news. It reveals no secret.
+// Version tells other agents whether an exchange would give them new information. It reveals no secret.
 type Version struct {
 	Clients string // changes with what the site's client agents get
 	Servers string // changes with what the servers of other sites get
 }
 
-// Version can count the records instead of hashing them, because they only accumulate.
+// Version returns the ledger's version. It counts the records instead of hashing them, because records are never removed.
 func (l *Ledger) Version() Version {
 	revoked := len(l.RevokedSites) + countRevoked(l.Servers)
 	root := l.newestRoot().Cert
@@ -161,7 +161,8 @@ func (l *Ledger) Version() Version {
 	}
 }
 
-// Restrictions changes whenever Identity.Permit may refuse a peer that it has accepted: with each revocation, root and rebuild.
+// Restrictions returns a number that changes whenever Identity.Permit may refuse a previously accepted peer: on each revocation, new root
+// and rebuild.
 func (l *Ledger) Restrictions() int {
 	rebuilt := 0
 	for _, m := range l.Servers {

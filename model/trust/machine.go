@@ -43,7 +43,7 @@ type Machine struct {
 	Revoked    time.Time `json:",omitzero"`
 }
 
-// ID includes the site, so that a site cannot claim or revoke the key of another site's machine.
+// ID returns the machine's ID. It includes the site, so that a site cannot claim or revoke the key of another site's machine.
 func (m *Machine) ID() string { return m.Site.ID + "." + m.Key }
 
 // HoldsRoot reports whether the machine is a server outside a branch.
@@ -56,7 +56,7 @@ var (
 	idForm         = regexp.MustCompile(`^[0-9a-f-]{0,64}$`)
 )
 
-// CheckName returns an error unless a machine can have the name.
+// CheckName returns an error unless name is a valid machine name.
 func CheckName(name string) error {
 	if nameForm.MatchString(name) {
 		return nil
@@ -64,7 +64,7 @@ func CheckName(name string) error {
 	return fault.Newf(fault.Invalid, `the node name %.140q is not valid: use up to 128 letters, digits, ".", "_" and "-"`, name)
 }
 
-// CheckDatacenter returns an error unless a site can have the name. A site's intermediate may sign all names below the site's
+// CheckDatacenter returns an error unless name is a valid site name. A site's intermediate may sign all names below the site's
 // label, so the labels of DNS lookups are reserved.
 func CheckDatacenter(name string) error {
 	if slices.Contains([]string{"service", "node", "query", "connect", "virtual", "addr", "ingress", "all"}, name) {
@@ -76,7 +76,7 @@ func CheckDatacenter(name string) error {
 	return nil
 }
 
-// CheckServices returns an error unless a machine's record can have these services.
+// CheckServices returns an error unless the service names are valid for a machine's record.
 func CheckServices(names []string) error {
 	if len(names) > maxServices {
 		return fault.Newf(fault.Invalid, "a machine can enrol with up to %d services: add a policy to the machine's token instead", maxServices)
@@ -89,7 +89,7 @@ func CheckServices(names []string) error {
 	return nil
 }
 
-// Validate also bounds the size of the record, which may come from a branch.
+// Validate returns an error if the record is invalid. It also limits the record's size, because the record may come from a branch.
 func (m *Machine) Validate() error {
 	for _, id := range append(m.Accessors.All(), m.Site.ID, m.Key, m.Invitation) {
 		if !idForm.MatchString(id) {
@@ -119,5 +119,5 @@ func random(size int) []byte {
 	return b
 }
 
-// Stamp rounds a time to the form in which records have it.
+// Stamp rounds a time to the precision that records use.
 func Stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }

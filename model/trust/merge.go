@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// For returns the part of l that may travel from one machine to another. The sender calls it to keep its secrets. The receiver
-// calls it again, to ignore what the sender has no authority for. The records of client agents travel only through raft.
+// For returns the part of l that one machine may send to another. The sender calls it to withhold its secrets.
+// The receiver calls it again, to discard anything that the sender has no authority over.
+// The records of client agents are replicated only through raft.
 func (l *Ledger) For(from, to *Machine) *Ledger {
 	part := &Ledger{Domain: l.Domain, Adopted: l.Adopted, Roots: l.Roots, Servers: l.Servers, RevokedSites: l.RevokedSites}
 	switch sameSite := from.Site == to.Site; {
@@ -40,7 +41,7 @@ func (l *Ledger) IsForeign(o *Ledger) bool {
 	return len(o.Roots) > 0 && !bytes.Equal(l.Roots[0].Cert, o.Roots[0].Cert)
 }
 
-// Merge returns a ledger with all that l or o has. It returns l itself if o adds nothing. The order of merges does not matter.
+// Merge returns the union of l and o. It returns l itself if o adds nothing. The order of merges does not matter.
 func (l *Ledger) Merge(o *Ledger) *Ledger {
 	if l.IsForeign(o) {
 		return l
@@ -94,18 +95,19 @@ func (l *Ledger) OnlyNewClients(o *Ledger) (added []*Machine) {
 	return added
 }
 
-// HasNewsFor reports whether a merge would give o another root, other keys for the WAN pool, a revoked site or a verdict on a rebuild.
+// HasNewsFor reports whether a merge would give o a new root, new keys for the WAN pool, a revoked site or a verdict on a rebuild.
 func (l *Ledger) HasNewsFor(o *Ledger) bool {
 	return o.Merge(&Ledger{Roots: l.Roots, WAN: l.WAN, RevokedSites: l.RevokedSites, Rebuild: l.Rebuild}) != o
 }
 
-// hasNewerRoot breaks a tie by the certificates, because two datacenters can both be the primary during a partition.
+// hasNewerRoot reports whether l has a newer root than o.
+// It breaks ties by comparing the certificates, because two datacenters can both be the primary during a partition.
 func (l *Ledger) hasNewerRoot(o *Ledger) bool {
 	return cmp.Or(cmp.Compare(len(l.Roots), len(o.Roots)), bytes.Compare(l.newestRoot().Cert, o.newestRoot().Cert)) > 0
 }
 
-// mergeRecord returns the record that have must store for m. takes is false unless m is new, revokes a recorded machine, or has
-// an epoch that release 0.4.0 has dropped from the recorded copy.
+// mergeRecord returns the record to store for m in the map "have". The takes result is false unless m is new, revokes a recorded machine,
+// or has an epoch that release 0.4.0 has dropped from the recorded copy.
 func mergeRecord(have map[string]*Machine, id string, m *Machine) (_ *Machine, takes bool) {
 	if m == nil {
 		return nil, false
@@ -127,7 +129,8 @@ func mergeRecord(have map[string]*Machine, id string, m *Machine) (_ *Machine, t
 	return &merged, id == m.ID() && m.Validate() == nil
 }
 
-// unite stores what merge makes of each entry of more. It copies the map before the first change, and reports whether there was one.
+// unite combines each entry of "more" with the map, using the merge function.
+// It copies the map before the first change, and reports whether anything changed.
 func unite[V any](have *map[string]V, more map[string]V, merge func(have map[string]V, id string, v V) (V, bool)) (changed bool) {
 	for id, v := range more {
 		v, takes := merge(*have, id, v)
@@ -145,7 +148,7 @@ func unite[V any](have *map[string]V, more map[string]V, merge func(have map[str
 	return changed
 }
 
-// Stored is the copy of a ledger in raft, and so in snapshots. The records of machines are objects of their own.
+// Stored is the copy of a ledger in raft, and therefore in snapshots. Machine records are stored as separate objects.
 type Stored struct {
 	Site   Site
 	Ledger Ledger

@@ -8,13 +8,15 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// A site that has lost all its servers is rebuilt from a snapshot. The snapshot does not know the servers that were enrolled after it,
-// so a list of revocations is not enough. The rebuild therefore starts an epoch: each server's record and certificate have the epoch
-// in which it was enrolled, and a server counts as revoked once a ledger has a server of the same site with a later epoch.
+// A site that has lost all its servers is rebuilt from a snapshot.
+// The snapshot does not include the servers that were enrolled after it, so a list of revocations is not enough. The rebuild therefore
+// starts an epoch: each server's record and certificate carry the epoch in which the server was enrolled, and a server counts as revoked
+// once a ledger has a server of the same site with a later epoch.
 //
-// For example, a and b have the epoch 0, and b is missing from the snapshot. The rebuild creates n with the epoch 7. A client agent
-// that merges the record of n refuses a and b. Until then it refuses n, which may be a rehearsal beside the live site.
-// docs/internals/rebuilds.md has the whole design.
+// For example, servers A and B have epoch 0, and B is missing from the snapshot. The rebuild creates server N with epoch 7.
+// Once a client agent has merged N's record, it refuses A and B.
+// Until then it refuses N, which may be a test rebuild running alongside the live site.
+// See docs/internals/rebuilds.md for the full design.
 
 // Epoch orders the rebuilds of a site. It is a time in Unix milliseconds, and 0 for a site that was never rebuilt.
 type Epoch int64
@@ -22,29 +24,29 @@ type Epoch int64
 const (
 	// MaxEpoch is later than every rebuild.
 	MaxEpoch Epoch = 1 << 50
-	// epochGap is the least distance between two epochs. It leaves room for the generations of the gossip keys in between.
+	// epochGap is the minimum difference between two epochs. It leaves room for the generations of the gossip keys in between.
 	epochGap Epoch = 10_000
 )
 
-// RebuildState says whether other machines follow a rebuild. In a merge, the greater state wins.
+// RebuildState says whether other machines accept a rebuild and switch to its servers. In a merge, the greater state wins.
 type RebuildState int
 
 const (
-	// Pending waits for the first machine that was enrolled before the rebuild.
+	// Pending means that the rebuild is waiting for first contact with a machine that was enrolled before it.
 	Pending RebuildState = iota + 1
-	// Void means that a former server has answered at that moment. No machine follows the rebuild.
+	// Void means that a former server still answered at the time of that first contact. No machine accepts the rebuild.
 	Void
-	// Final means that every machine follows the rebuild.
+	// Final means that every machine accepts the rebuild.
 	Final
 )
 
-// Rebuild is the last rebuild of a site. Only the site's servers have it.
+// Rebuild is the last rebuild of a site. Only the site's servers store it.
 type Rebuild struct {
 	Epoch  Epoch
 	State  RebuildState
 	Former []string `json:",omitempty"` // the server ports of the former servers, while the state is Pending
-	// Issuer is the site's intermediate at the time of the rebuild. It goes on signing beacons after the root has been replaced,
-	// because a client agent that has not returned yet knows no other.
+	// Issuer is the site's intermediate at the time of the rebuild. It continues to sign beacons after the root has been replaced,
+	// because a client agent that has not reconnected yet knows no other intermediate.
 	Issuer *Issuer `json:",omitempty"`
 }
 
@@ -72,7 +74,7 @@ func (l *Ledger) isFormer(m *Machine) bool {
 	return m.Server && epoch < l.EpochOf(m.Site)
 }
 
-// IsOfUnknownRebuild reports whether m is a server of a rebuild that this ledger does not follow.
+// IsOfUnknownRebuild reports whether m is a server created by a rebuild that this ledger has not accepted.
 func (l *Ledger) IsOfUnknownRebuild(m *Machine) bool {
 	return m.Server && m.Epoch > 0 && l.Servers[m.ID()] == nil && m.Epoch > l.EpochOf(m.Site)
 }
@@ -103,7 +105,7 @@ func (l *Ledger) TrustsServer(site Site, name string) bool {
 	return l.Adopted && !recorded
 }
 
-// Backup is what a snapshot knows about enrolment.
+// Backup holds the enrolment data in a snapshot.
 type Backup struct {
 	Stored
 	Machines    []*Machine

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// RevokedServers returns the sorted names that the revoked servers have in the WAN pool, in lower case. It leaves out a name that
+// RevokedServers returns the WAN pool names of the revoked servers, sorted and in lower case. It leaves out a name that
 // another server has taken since.
 func (l *Ledger) RevokedServers() (names []string) {
 	inUse := map[string]bool{}
@@ -22,7 +22,7 @@ func (l *Ledger) RevokedServers() (names []string) {
 	return names
 }
 
-// IsRevokedServer reports whether RevokedServers lists the server with a node name.
+// IsRevokedServer reports whether RevokedServers lists the server with the given node name.
 func (l *Ledger) IsRevokedServer(datacenter, name string) (revoked bool) {
 	for _, m := range l.Servers {
 		if !strings.EqualFold(m.Name, name) || !strings.EqualFold(m.Site.Datacenter, datacenter) {

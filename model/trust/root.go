@@ -23,11 +23,11 @@ const (
 	rootLife   = 30 * 365 * day
 	issuerLife = 5 * 365 * day // a branch can be cut off for this long
 	leafLife   = 90 * day
-	// maxRoots bounds the certificate chain, which has all roots.
+	// maxRoots bounds the certificate chain, which contains all roots.
 	maxRoots = 32
 )
 
-// Root is a root certificate. Each root but the first is signed by its predecessor, so a machine that returns can verify it.
+// Root is a root certificate. Each root but the first is signed by its predecessor, so a machine that has been offline can verify it.
 type Root struct {
 	Cert    []byte    // DER
 	Retires time.Time `json:",omitzero"` // zero for the newest root
@@ -77,7 +77,7 @@ func parseKey(der []byte) (crypto.Signer, error) {
 	return signer, nil
 }
 
-// NextRoot returns a ledger that replaces the newest root of l in a merge. If l has no root, the new root signs itself.
+// NextRoot returns a ledger that, when merged, replaces the newest root of l. If l has no root, the new root signs itself.
 // With newTokens, the root also replaces the secrets of all machines; see TokenGeneration.
 func (l *Ledger) NextRoot(now time.Time, newTokens bool) (*Ledger, error) {
 	if len(l.Roots) >= maxRoots {
@@ -161,8 +161,8 @@ func (l *Ledger) IssuerOf(site Site, now time.Time) (*Issuer, error) {
 	return i, err
 }
 
-// Password proves that a call comes from a server. All servers outside branches share one password, and each branch has its own.
-// Only the ledger of a server gives a secret result.
+// Password returns the password that proves that a call comes from a server.
+// All servers outside branches share one password, and each branch has its own. The result is secret only if l is a server's ledger.
 func (l *Ledger) Password() string {
 	key := l.RootKey
 	if l.Issuer != nil {

@@ -7,9 +7,10 @@ import (
 	"strings"
 )
 
-// A machine's first secrets derive from its seed, which the servers have seen. They are of generation 0. After a theft, a new root
-// starts a generation whose secrets are random. Such a secret has 12 random bytes, its generation, and a check of 3 bytes that ties
-// it to its accessor ID. A server can thus tell from a stored token alone that it is a machine's, and whether it is outdated.
+// A machine's initial secrets are derived from its seed, which the servers have seen. These secrets are generation 0.
+// After a theft, a new root starts a generation whose secrets are random.
+// Such a secret consists of 12 random bytes, its generation, and a 3-byte checksum that ties it to its accessor ID.
+// A server can thus tell from a stored token alone whether the token belongs to a machine, and whether it is outdated.
 
 const (
 	secretRandom = 12
@@ -36,7 +37,7 @@ func checkedSecret(body []byte, accessor string) string {
 	return uuidOf(slices.Concat(body, derive(body, "secret of "+accessor)))
 }
 
-// GenerationOf returns the generation of a token's secret. ok is false unless the token is a machine's.
+// GenerationOf returns the generation of a token's secret. ok is false unless the token belongs to a machine.
 func GenerationOf(accessor, secret string) (generation int, ok bool) {
 	if secret != "" && AccessorOf(secret) == accessor {
 		return 0, true
@@ -55,7 +56,7 @@ func RetiringAccessor(secret string) string {
 	return last + AccessorOf(secret)[len(last):]
 }
 
-// IsMachineToken reports whether the servers have made a token for an enrolled machine.
+// IsMachineToken reports whether a token was created by the servers for an enrolled machine.
 func IsMachineToken(accessor, secret string) bool {
 	_, ok := GenerationOf(accessor, secret)
 	return ok || (secret != "" && accessor == RetiringAccessor(secret))

@@ -23,12 +23,12 @@ type Status struct {
 	OldTokens []string     `json:",omitempty"` // machines whose tokens a new root should have replaced
 }
 
-// CutOff reports whether the status has a cause for which no server may be able to check a token.
+// CutOff reports whether the status shows a problem that may prevent every server from checking a token.
 func (s *Status) CutOff() bool {
 	return len(s.Refusals) > 0 || s.Awaited != nil || len(s.Clock.Conditions().Faults()) > 0
 }
 
-// Conditions says whether the certificate renews itself.
+// Conditions reports whether the certificate is being renewed automatically.
 func (s *Status) Conditions() (l condition.List) {
 	const topic = "enrolment"
 	l = append(s.Clock.Conditions(), s.Awaited.Conditions()...)

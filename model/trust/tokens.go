@@ -8,10 +8,10 @@ import (
 	"slices"
 )
 
-// LocalSecretHeader is the HTTP header in which root's commands send the local secret of their own agent.
+// LocalSecretHeader is the HTTP header in which commands run by root send the local secret of their own agent.
 const LocalSecretHeader = "X-Consul-Local-Secret"
 
-// Tokens has either the secrets or the accessor IDs of a machine's ACL tokens.
+// Tokens holds either the secrets or the accessor IDs of a machine's ACL tokens.
 type Tokens struct {
 	Agent       string // writes the node and its services
 	DNS         string
@@ -42,7 +42,8 @@ func (t Tokens) Map(f func(string) string) Tokens {
 	return t
 }
 
-// Secrets derives the machine's first tokens from its seed. The machine chooses the seed, but cannot choose a secret that way.
+// Secrets derives the machine's initial tokens from its seed.
+// The machine chooses the seed, but cannot use it to obtain a secret of its choice.
 func (m *Machine) Secrets(seed []byte) Tokens {
 	secret := func(purpose string) string { return uuidOf(derive(seed, "token "+purpose+" "+m.ID())) }
 	t := Tokens{Agent: secret("agent"), DNS: secret("dns"), ReadOnly: secret("read-only")}

@@ -36,7 +36,7 @@ const (
 	defaultPath = "/dns-query"
 )
 
-// At returns the address of a server without encryption.
+// At returns the address of an unencrypted DNS server.
 func At(addr netip.AddrPort) Address { return Address{Addr: addr} }
 
 // String returns the address in the form that Parse reads, with the port.

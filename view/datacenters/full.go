@@ -14,8 +14,8 @@ type FullCopy struct {
 	view.FullStats
 }
 
-// FullCopies describes the full copies that the agent should have. A client agent copies the local datacenter, and a server copies
-// every remote datacenter.
+// FullCopies describes the complete catalog copies that the agent should keep.
+// A client agent copies the local datacenter, and a server copies every remote datacenter.
 func (w *Views) FullCopies() []FullCopy {
 	if own, client := w.deps.Own.(*view.Mirror); client {
 		return []FullCopy{{w.cfg.Datacenter, own.Stats().Full}}

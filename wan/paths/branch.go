@@ -36,8 +36,8 @@ func (p *Paths) crosses(l *link.Link) bool {
 	return l != nil && (p.inBranch() || p.deps.Links.IsBranch(l.Peer.Datacenter))
 }
 
-// carries reports whether a kind of connection may use l, which may be nil. Calls to and from a branch must pass the router of its
-// hub, which restricts them, so they cannot use forwarded connections.
+// carries reports whether a connection of kind k may use l, which may be nil.
+// Calls to and from a branch cannot use forwarded connections, because they must pass through the hub's router, which restricts them.
 func (p *Paths) carries(l *link.Link, k kind) bool {
 	return !p.crosses(l) || (k != kindServer && p.border.Load() != nil)
 }
@@ -46,7 +46,7 @@ func neighbor(l *link.Link) gossip.Neighbor {
 	return gossip.Neighbor{Datacenter: l.Peer.Datacenter, Addr: l.Peer.Gossip}
 }
 
-// export returns a packet's data as l carries it, or nil if the packet is dropped. l may be nil.
+// export returns a packet's data in the form that is sent over l, or nil if the packet is dropped. l may be nil.
 func (p *Paths) export(l *link.Link, data []byte) []byte {
 	switch {
 	case !p.crosses(l):

@@ -42,7 +42,7 @@ func (a address) decode() netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom16(a.IP).Unmap(), a.Port)
 }
 
-// header begins each connection. The name of the sender's datacenter follows it.
+// header is sent at the start of each connection, followed by the name of the sender's datacenter.
 type header struct {
 	Kind     kind
 	Hops     uint8 // number of times the connection was forwarded

@@ -13,7 +13,7 @@ import (
 // minOutputSearch is the minimum length of a search term that is matched against the output of checks.
 const minOutputSearch = 3
 
-// excerptBytes is how much of a check's output a Finding has on each side of the match.
+// excerptBytes is how much of a check's output a Finding includes on each side of the match.
 const excerptBytes = 40
 
 // Finding is a search result: an instance that listens on the searched address and port, or a check whose output contains the

@@ -15,7 +15,7 @@ type Group struct {
 }
 
 // Groups merges the causes whose checks have the same status and output, and returns the most severe first. It ignores addresses
-// with ports, because the same fault names another one at each instance.
+// with ports, because the same fault produces a different address for each instance.
 func Groups(causes []*Cause) (groups []*Group) {
 	type key struct{ state, text, nodeCheck string }
 	known := map[key]*Group{}

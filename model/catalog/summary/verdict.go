@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Verdict is the word for the health of a whole service. Checks and instances are passing, warning or critical instead.
+// Verdict describes the health of a whole service. Checks and instances use passing, warning and critical instead.
 type Verdict string
 
 const (
@@ -15,7 +15,7 @@ const (
 	Healthy  Verdict = "healthy"
 )
 
-// VerdictOf returns the word for the Row.State of a service.
+// VerdictOf converts a service's Row.State to a Verdict.
 func VerdictOf(state string) Verdict {
 	switch state {
 	case "critical":
@@ -28,10 +28,10 @@ func VerdictOf(state string) Verdict {
 	return Healthy
 }
 
-// Verdict judges a service.
+// Verdict returns the health of the service that r describes.
 func (r Row) Verdict() Verdict { return VerdictOf(r.State()) }
 
-// Counts sums up the services of a datacenter by their verdicts.
+// Counts holds the number of a datacenter's services with each Verdict.
 type Counts struct {
 	All            int
 	Down, Degraded Names
@@ -39,7 +39,7 @@ type Counts struct {
 	Maintenance    int
 }
 
-// Count counts the services that ask lists. It relies on failing services being listed first.
+// Count counts the services listed by the ask function. It relies on failing services being listed first.
 func Count(ask func(Query) (Result, error)) (Counts, error) {
 	r, err := ask(Query{List: Services, Size: 2 * maxNames})
 	if r.States.Critical > maxNames && (!r.Verdicts || r.States.Warning > 0) {
@@ -61,7 +61,7 @@ func Count(ask func(Query) (Result, error)) (Counts, error) {
 // Few truncates a list of names.
 func Few(all []string) Names { return Names{First: all[:min(len(all), maxNames)], Count: len(all)} }
 
-// Phrase lists up to most names, as in "a and b" or "a, b and 3 more".
+// Phrase formats the names as in "a and b" or "a, b and 3 more". The argument limits how many names are listed.
 func (n Names) Phrase(most int) string {
 	first := n.First[:min(len(n.First), most)]
 	switch last := len(first) - 1; {

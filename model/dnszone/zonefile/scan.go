@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// ownMark begins a line with a record that only this product understands. Other programs take the line for a comment.
+// ownMark is the prefix of a line whose record only this product understands. Other programs treat the line as a comment.
 const ownMark = ";consul: "
 
 // noBreakSpace takes the place of spaces in text that was copied from a web page.

@@ -19,7 +19,7 @@ func Write(to io.Writer, l *dnszone.Listing) error {
 		_, _ = fmt.Fprintf(w, "; Lines that begin with %q are records for \"consul dns zone import\". Other programs skip them.\n", ownMark)
 	}
 	for _, r := range l.Records {
-		// Skip the generated SOA and NS records of a zone named like the agent's domain. An import could not write them.
+		// Skip the generated SOA and NS records of a zone with the same name as the agent's domain. An import could not write them.
 		if r.Made && len(r.Data) > 0 && strings.HasPrefix(r.Data[0], "ns."+origin) {
 			continue
 		}
