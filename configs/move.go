@@ -44,7 +44,7 @@ func (s *Settings) Relocate(host Host, lost []netip.Addr, interfaceOf func(netip
 		switch now, iface := next.Advertised()[i], interfaceOf(old); {
 		case now == old:
 		case iface == "" || host.InterfaceOf(now) != iface:
-			return next, fmt.Errorf("the configuration now gives %s, which is not on the interface of %s", now, old)
+			return next, fmt.Errorf("the configuration now resolves to %s, which is not on the interface of %s", now, old)
 		case isLost(old):
 			replaced = true
 		}

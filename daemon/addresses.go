@@ -168,7 +168,7 @@ func (w *addressWatcher) tryMove(ctx context.Context, lost []netip.Addr) (moved 
 	}
 	if err != nil && err.Error() != w.reason {
 		w.reason = err.Error()
-		w.log.Warn("the agent cannot move to another address yet; it goes on trying, and a restart may take an address of any interface",
+		w.log.Warn("the agent cannot move to another address yet; it keeps trying, and a restart may select an address of any interface",
 			zap.Error(err))
 	}
 	return false
@@ -194,7 +194,7 @@ func (d *Daemon) move(ctx context.Context, to configs.Addresses) error {
 	if err = errors.Join(err, Check(next)); err != nil {
 		return err
 	}
-	d.log.Info("moving to another address; the agent starts again within this process",
+	d.log.Info("moving to another address; the agent restarts within this process",
 		zap.Stringers("lost", d.lostAdvertised(d.addresses.Lost())), zap.Stringer("address", to.AdvertiseLAN))
 	d.skipDrains()
 	if !d.addressLost() {

@@ -137,7 +137,7 @@ func (d *Daemon) noteUnheard(ctx context.Context) {
 		}
 	}
 	if d.unheard = needsServer; d.unheard {
-		d.log.Warn("no server heard the leave; this node stays in the catalog, and turns critical when a leader finds it silent")
+		d.log.Warn("no server heard the leave; this node stays in the catalog, and turns critical when a leader detects that it is silent")
 	}
 }
 

@@ -59,7 +59,7 @@ func (d *Daemon) withdraw(ctx context.Context) {
 		d.readiness.Stop()
 		if len(d.settings.DNS.SharedAddresses) > 0 {
 			wait := max(readiness.WithdrawTime, d.settings.Leaving.DrainTime)
-			d.log.Info("reporting the state down, and answering until the shared addresses have moved", zap.Duration("wait", wait))
+			d.log.Info("reporting the state as down, and still answering until the shared addresses have moved", zap.Duration("wait", wait))
 			sleep.For(ctx, wait)
 		}
 	})

@@ -71,7 +71,7 @@ func (x *resolution) route(ctx context.Context, a *authdns.Reply) recurse.Route 
 	}
 	logs := &x.s.routeLogs[f.route.ID>>1%uint64(len(x.s.routeLogs))]
 	if len(f.route.Servers) == 0 && !f.nested && logs.Allow(routeLogInterval) {
-		x.s.deps.Logger.Warn("a DNS zone has no server that could be asked; its names are stale or SERVFAIL until it has one",
+		x.s.deps.Logger.Warn("a DNS zone has no server that could be asked; its names are stale or SERVFAIL until it has a usable server",
 			zap.String("zone", dnszone.Display(a.Via.Zone)), zap.Error(errors.Join(f.errs...)))
 	}
 	return f.route

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	errBranchBusy = errors.New("the branch has too many open gossip streams; a later exchange follows")
+	errBranchBusy = errors.New("the branch has too many open gossip streams; the exchange will be retried later")
 	errBorder     = errors.New("the gossip message may not cross the link with a branch: compare the versions of both servers")
 )
 

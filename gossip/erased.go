@@ -157,7 +157,7 @@ func (p *Pool) restore(name string) bool {
 	if _, listed := p.Member(name); listed || !p.live.rejoin(name, p.filter) {
 		return false
 	}
-	p.log.Info("serf: a member that was pruned still runs; it is listed again", zap.String("member", name))
+	p.log.Info("serf: a pruned member is still running; it is listed again", zap.String("member", name))
 	p.announceJoin(name) // supersedes the prune messages that are still being gossiped
 	return true
 }

@@ -33,7 +33,7 @@ const (
 var errEnded = errors.New("the gossip message was not sent: this agent is shutting down")
 
 // errPostponed is returned to memberlist when it starts a state exchange that is not yet due.
-var errPostponed = errors.New("this full exchange of gossip states is skipped to save traffic; a later one follows")
+var errPostponed = errors.New("this full gossip state exchange is skipped to save traffic; another will follow later")
 
 // transport carries memberlist's messages over a Network. Until start is called, it neither accepts
 // nor opens connections, so that the pool can be set up completely.

@@ -75,7 +75,7 @@ func (b *drainBody) decode(r *http.Request) (err error) {
 		return edge.DecodeFailed(err)
 	}
 	if b.DrainOrder.For, err = time.ParseDuration(cmp.Or(b.For, "0")); err != nil {
-		return fault.Newf(fault.Invalid, "invalid drain: For is %.40q: give a duration such as 2h or 90m", b.For)
+		return fault.Newf(fault.Invalid, "invalid drain: For has the invalid value %.40q: use a duration such as 2h or 90m", b.For)
 	}
 	return b.Validate()
 }

@@ -39,7 +39,7 @@ func (l *ServerList) loadContacts() {
 	}
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			l.log.Warn("could not read the servers from before the restart; this agent finds them by gossip",
+			l.log.Warn("could not read the servers that were saved from before the restart; this agent finds them by gossip",
 				zap.String("file", l.file.path), zap.Error(err))
 		}
 		return

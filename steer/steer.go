@@ -154,7 +154,7 @@ func (p *Policy) maxStale(t *Target) time.Duration {
 func (p *Policy) unlessTooOld(t Target) Target {
 	if limit := p.maxStale(&t); limit > 0 && (t.Age > limit || t.Age >= boottime.UnknownAge) {
 		t.State, t.Instances, t.Others = Unknown, nil, nil
-		t.Err = fault.Newf(fault.Unavailable, "what this agent knows of %s in %s is older than the MaxStale of its traffic-policy (%s)",
+		t.Err = fault.Newf(fault.Unavailable, "this agent's data for %s in %s is older than the MaxStale of its traffic-policy (%s)",
 			t.Service, t.Datacenter, limit)
 	}
 	return t

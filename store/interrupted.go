@@ -69,7 +69,7 @@ func (s *Store) undoRestore(ctx context.Context, n *node) error {
 		return nil
 	}
 	s.logger.Warn("the former leader has not completed a restore; the cluster keeps the data from before it: repeat the restore")
-	err := errors.New("several leaders have failed at it")
+	err := errors.New("several leaders have failed to complete it")
 	if lost.Attempt < maxRestoreAttempts {
 		err = s.restoreOwnState(ctx, n, lost)
 	}

@@ -32,7 +32,7 @@ func (s *Store) downtime() time.Duration {
 		err = json.Unmarshal(text, &seen)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.logger.Warn("could not read when this server last ran; it starts as after a short downtime and writes the file again",
+		s.logger.Warn("could not read when this server last ran; it behaves as it would after a short downtime and writes the file again",
 			zap.String("file", s.lastSeenPath()), zap.Error(err))
 	}
 	if err != nil || seen.LastSeenUnix <= 0 {
@@ -51,7 +51,7 @@ func (s *Store) saveLastSeen() {
 			err = durable.WriteFile(s.lastSeenPath(), text)
 		}
 		if err != nil {
-			s.logger.Warn("could not save when this server last ran, so its next start may count as one after a long downtime "+
+			s.logger.Warn("could not save when this server last ran, so its next start may be treated as a start after a long downtime "+
 				"(server_rejoin_age_max); check the disk of data_dir", zap.String("file", s.lastSeenPath()), zap.Error(err))
 		}
 		select {

@@ -41,7 +41,7 @@ func OpenRecovery(dataDir string) (*Recovery, error) {
 	}
 	r := &Recovery{dir: dir, lock: lock}
 	if err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
-		err = fmt.Errorf("the server of %s is running: stop it first", dataDir)
+		err = fmt.Errorf("the server that uses %s is running: stop it first", dataDir)
 	}
 	if err == nil {
 		err = r.readMembers()

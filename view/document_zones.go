@@ -197,7 +197,7 @@ func (m *Mirror) patch(en *entry, old *value, e *Event) (*Event, error) {
 	z, err := Patched(zoneOf(d), e.Changes)
 	m.mu.Lock()
 	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "the server sent a change of %s that does not fit; this agent connects again: %w", e.Subject, err)
+		return nil, fault.Newf(fault.Invalid, "the server sent a change of %s that does not fit; this agent reconnects: %w", e.Subject, err)
 	}
 	if en.seq != e.Seq {
 		return nil, nil

@@ -94,7 +94,7 @@ func (j *judge) verdict(now time.Time) *steer.Verdict {
 			zap.String("datacenter", j.datacenter))
 		j.onLost()
 	} else {
-		j.log.Info("a lost datacenter is current again and counts for failover", zap.String("datacenter", j.datacenter))
+		j.log.Info("a lost datacenter is current again and is eligible for failover", zap.String("datacenter", j.datacenter))
 	}
 	if j.onChange != nil {
 		j.onChange(j.datacenter, steer.Verdict{Lost: j.Lost, LastCurrent: j.clock.Wall(j.Since())})

@@ -20,12 +20,12 @@ func NewRelay(m *Mirror, cfg FeedConfig) *Relay { return &Relay{m, cfg} }
 // errNotDirect prevents loops: two relays that subscribe to each other would get no
 // changes.
 var errNotDirect = fault.Newf(fault.Unavailable,
-	"this server cannot pass on catalog updates of the remote datacenter, because it is not connected to it; use another server")
+	"this server cannot relay catalog updates of the remote datacenter, because it is not connected to it; use another server")
 
 // ErrRelayed is returned by a relay whose own relay chain (Detour) exceeds the subscriber's limit. Unlike errNotDirect, it shows
 // that the remote datacenter is up.
 var ErrRelayed = fault.Newf(fault.Unavailable,
-	"this server cannot pass on catalog updates of the remote datacenter, because it gets them from a third one; use another server")
+	"this server cannot relay catalog updates of the remote datacenter, because it gets them from a third datacenter; use another server")
 
 // Subscribe opens a non-blocking session for a transport to drive. See Feed.Subscribe for the constraints on wake.
 //

@@ -30,7 +30,7 @@ func (st State) Target(err error) steer.Target {
 // ErrJoining is returned for an unknown datacenter while the servers have not joined the WAN pool yet. The datacenter may still
 // exist.
 var ErrJoining = fault.Newf(fault.Unavailable,
-	"the servers have not reached an address of retry_join_wan yet, and do not know the other datacenters")
+	"the servers have not reached any retry_join_wan address yet, and do not know the other datacenters")
 
 // Unlisted is a steer.Lookup for use before the servers have joined the WAN pool. It returns a single placeholder target, in the
 // state Unknown, for all datacenters that cannot be listed yet.

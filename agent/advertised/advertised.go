@@ -127,7 +127,7 @@ func (w *Watch) CheckMove(to []netip.Addr) error {
 			continue
 		}
 		if old = old.WithZone(""); slices.Contains(w.lost, old) && slices.Contains(w.beside[old], to[i].WithZone("")) {
-			return fmt.Errorf("the machine had %s already beside %s, so it may be a floating address; restart the agent to take it",
+			return fmt.Errorf("the machine already had %s in addition to %s, so it may be a floating address; restart the agent to use it",
 				to[i], old)
 		}
 	}

@@ -106,7 +106,7 @@ func (c *Checker) take(ctx context.Context) {
 		}
 		if err = c.note(out, err); err != nil {
 			if !warned && time.Since(worked) >= warnAfter {
-				c.deps.Logger.Warn("this agent gets no external checks to run, and keeps asking", zap.Error(err))
+				c.deps.Logger.Warn("this agent cannot fetch the external checks to run, and keeps retrying", zap.Error(err))
 				warned = true
 			}
 			failures++
@@ -114,7 +114,7 @@ func (c *Checker) take(ctx context.Context) {
 			continue
 		}
 		if warned {
-			c.deps.Logger.Info("this agent gets external checks to run again")
+			c.deps.Logger.Info("this agent is receiving its external checks again")
 		}
 		failures, warned, worked = 0, false, time.Now()
 		for _, job := range out.Jobs {

@@ -32,7 +32,7 @@ func (s *Source) load() {
 	}
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			s.log.Warn("cannot read what was saved about containers and images, so only the engine's answers count",
+			s.log.Warn("cannot read the saved data about containers and images, so only the engine's answers are used",
 				zap.String("file", s.cfg.File), zap.Error(err))
 		}
 		return
@@ -64,7 +64,7 @@ func (s *Source) save() {
 	case err == nil:
 		s.saved = data
 	case !s.unsaved:
-		s.log.Warn("cannot save what is known about containers and images, so a restart would lose it; check the disk of data_dir",
+		s.log.Warn("cannot save the known data about containers and images, so a restart would lose it; check the disk of data_dir",
 			zap.String("file", s.cfg.File), zap.Error(err))
 	}
 	s.unsaved = err != nil

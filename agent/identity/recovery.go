@@ -68,7 +68,7 @@ func (r Recovery) placeInFederation(id *trust.Identity) (*Enrolled, error) {
 	case others && (r.Primary == "" || len(r.Join) == 0):
 		return nil, fmt.Errorf("%s is one of several datacenters: name the primary with -primary, and a server of another with -join", own.Datacenter)
 	case !slices.ContainsFunc(sites, func(s trust.Site) bool { return s.Datacenter == e.Primary && !s.Branch }):
-		return nil, fmt.Errorf("the snapshot knows no datacenter %q that can be the primary: check -primary", e.Primary)
+		return nil, fmt.Errorf("the snapshot contains no datacenter %q that can be the primary: check -primary", e.Primary)
 	case own.Branch:
 		e.Hubs = r.Join
 	}

@@ -46,7 +46,7 @@ func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
 func (k *Keeper) exchangeLedgers(peer *trust.Machine, in *enroll.Offer) (*enroll.Answer, error) {
 	self := k.State().Self
 	if in.Ledger == nil || (self.Site.Branch && peer.Site != self.Site) {
-		return nil, fault.Newf(fault.Invalid, "it takes no exchange from datacenter %s: check federation.link", peer.Site.Datacenter)
+		return nil, fault.Newf(fault.Invalid, "it does not accept requests from datacenter %s: check federation.link", peer.Site.Datacenter)
 	}
 	k.Merge(in.Ledger.For(peer, &self))
 	return k.answer(peer, nil)
@@ -94,7 +94,7 @@ func (k *Keeper) enrol(ctx context.Context, from string, leaf *x509.Certificate,
 
 func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enroll.Offer) (*enroll.Answer, error) {
 	if clock := time.Unix(in.Clock, 0); time.Since(clock).Abs() > trust.MaxSkew {
-		return nil, fault.Newf(fault.Invalid, "the new machine's clock says %s, and the server's %s: set the clock, and try again",
+		return nil, fault.Newf(fault.Invalid, "the new machine's clock shows %s, but the server's shows %s: set the clock, and try again",
 			clock.UTC().Format(time.RFC3339), time.Now().UTC().Format(time.RFC3339))
 	}
 	applicant := trust.Machine{Name: in.Name, Key: trust.KeyID(leaf.RawSubjectPublicKeyInfo)}

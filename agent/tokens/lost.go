@@ -35,7 +35,8 @@ func (t *Store) TrackLoss(dataDir string, hadOne bool) {
 	}
 	t.hadSaved = err == nil
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		t.log.Warn("could not read which tokens this agent has had; check the disk", zap.String("file", t.hadPath), zap.Error(err))
+		t.log.Warn("could not read the list of tokens that this agent has used; "+
+			"check the disk", zap.String("file", t.hadPath), zap.Error(err))
 	}
 }
 
@@ -65,6 +66,7 @@ func (t *Store) noteTokens() {
 		err = durable.WriteFile(t.hadPath, append(text, '\n'))
 	}
 	if err != nil {
-		t.log.Warn("could not save which tokens this agent has had; check the disk", zap.String("file", t.hadPath), zap.Error(err))
+		t.log.Warn("could not save the list of tokens that this agent has used; "+
+			"check the disk", zap.String("file", t.hadPath), zap.Error(err))
 	}
 }

@@ -106,7 +106,7 @@ func parseConfig(args []string, getenv func(string) string, usage io.Writer) (*c
 	case c.nodeAddresses == nil:
 		return nil, fmt.Errorf("-node-port-sync-type is %q: use ExternalFirst, ExternalOnly or InternalOnly", *nodePort)
 	case slices.ContainsFunc(slices.Concat(c.allow, c.deny), notNamespace):
-		return nil, errors.New("-allow-k8s-namespace and -deny-k8s-namespace take whole names of namespaces, or *")
+		return nil, errors.New("-allow-k8s-namespace and -deny-k8s-namespace take complete namespace names, or *")
 	}
 	return c, nil
 }

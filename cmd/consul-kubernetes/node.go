@@ -63,7 +63,7 @@ func (t *target) ensureNode(ctx context.Context) (uint64, error) {
 	}
 	ops = append(ops, kv.Op{Node: &kv.NodeOp{Verb: kv.CAS, Node: want}})
 	if _, err := t.consul.do(ctx, http.MethodPut, "/v1/txn", ops, nil); err != nil {
-		return 0, fmt.Errorf("cannot register node %s, which takes node:write: %w", t.node, err)
+		return 0, fmt.Errorf("cannot register node %s, which requires node:write: %w", t.node, err)
 	}
 	t.log.Info("registered the node of the cluster", zap.String("node", t.node))
 	_, index, err = t.readNode(ctx)

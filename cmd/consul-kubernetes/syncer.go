@@ -67,11 +67,11 @@ func (s *syncer) resign() {
 		return
 	}
 	s.endTerm()
-	s.log.Info("this copy is no longer active")
+	s.log.Info("this replica is no longer active")
 	ctx, cancel := context.WithTimeout(context.Background(), leaseTimeout)
 	defer cancel()
 	if err := s.lease.release(ctx); err != nil {
-		s.log.Warn("cannot release the Lease; another copy takes over when it has expired", zap.Error(err))
+		s.log.Warn("cannot release the Lease; another replica takes over when it has expired", zap.Error(err))
 	}
 }
 
@@ -91,11 +91,11 @@ func (s *syncer) run(ctx context.Context) {
 			// Record a Lease error before resigning, because a standby replica without that error stops its heartbeats. The
 			// heartbeats must continue to detect that the agent is back.
 			s.skipWarning()
-			s.noteLease(errors.New("this copy leaves the Lease to others, because it reaches no agent with a leader"))
+			s.noteLease(errors.New("this replica leaves the Lease to others, because it reaches no agent with a leader"))
 			s.resign()
 		case t != nil:
 			s.endTerm()
-			s.log.Info("this copy is no longer active")
+			s.log.Info("this replica is no longer active")
 			if s.leaseErr != nil && t.hasLoggedOutage() {
 				s.skipWarning()
 			}
@@ -174,7 +174,7 @@ func (s *syncer) noteLease(err error) {
 		s.log.Warn("cannot use the API server, so the instances stay as they are; check it, and that the manifest is applied", zap.Error(err))
 		s.warned = true
 	case err == nil && s.warned:
-		s.log.Info("this copy can use the Lease again")
+		s.log.Info("this replica can use the Lease again")
 		s.warned = false
 	}
 }

@@ -56,7 +56,7 @@ func (w *watcher[T]) current(ctx context.Context) (map[objectName]*T, error) {
 	select {
 	case <-w.tried:
 	case <-ctx.Done():
-		return nil, fmt.Errorf("the list of %s takes too long: %w", path.Base(w.path), context.Cause(ctx))
+		return nil, fmt.Errorf("fetching the list of %s takes too long: %w", path.Base(w.path), context.Cause(ctx))
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -64,7 +64,7 @@ func feedWatchdog(ctx context.Context, limit time.Duration, alive func(context.C
 		if err := alive(ctx); err == nil {
 			notify(daemon.SdNotifyWatchdog)
 		} else if ctx.Err() == nil {
-			log.Warn("The agent seems to hang, and systemd restarts it if that lasts", zap.Duration("watchdog", limit), zap.Error(err))
+			log.Warn("The agent seems to hang, and systemd restarts it if the hang lasts", zap.Duration("watchdog", limit), zap.Error(err))
 		}
 	}
 }

@@ -89,7 +89,7 @@ func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, w
 		case <-done:
 			if move, ok := errors.AsType[*daemon.Move](p.err()); ok { // pending signals stay queued for the rebuilt agent
 				if err := p.close(); err != nil {
-					p.log.Warn("The agent did not close cleanly before its move, and moves all the same", zap.Error(err))
+					p.log.Warn("The agent did not close cleanly before its move, and moves anyway", zap.Error(err))
 				}
 				return 0, move
 			}

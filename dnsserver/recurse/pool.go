@@ -201,7 +201,7 @@ func (r *Recursor) take(u *remote, a *attempt, n need) bool {
 	return true
 }
 
-var errNoConn = fmt.Errorf("%d connections to the server are open, and none takes queries", maxOpen)
+var errNoConn = fmt.Errorf("%d connections to the server are open, and none of them accepts queries", maxOpen)
 
 // addConn starts to open a connection. The caller must hold the pool's mutex.
 func (r *Recursor) addConn(u *remote, t *trust) *conn {

@@ -56,7 +56,8 @@ func (p *Publisher) Run(ctx context.Context) {
 			continue
 		}
 		if err := p.publish(ctx); err != nil && p.failures.Allow(time.Minute) {
-			p.Logger.Warn("could not list the DNS zones for the machine's resolver, so it misses changes; check data_dir", zap.Error(err))
+			p.Logger.Warn("could not list the DNS zones for the machine's resolver, so the resolver will miss changes; "+
+				"check data_dir", zap.Error(err))
 		}
 	}
 }

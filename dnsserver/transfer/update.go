@@ -28,7 +28,7 @@ func VerifyUpdate(m *dns.Msg, wire []byte, stored *dnszone.TSIGKey) (*Signer, er
 	case dns.RcodeBadKey:
 		return s, errors.New(`no key has this name and algorithm: compare the client's with "consul dns key list"`)
 	case dns.RcodeBadSig:
-		return s, errors.New("the signature is invalid: the client has another secret than the key")
+		return s, errors.New("the signature is invalid: the client has another secret than the one stored for the key")
 	case dns.RcodeBadTime:
 		return s, errors.New("the time in the signature is wrong: compare the clocks of the client and the primary datacenter's leader")
 	}

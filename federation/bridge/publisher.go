@@ -191,7 +191,8 @@ func (p *publisher) wanted(source snapshot) nodes {
 		case len(out.services) == 0:
 		case p.taken[key]:
 			p.problems.set(publishedObject(name, ""),
-				errors.New("the node is not published, because the followed datacenter has another one of this name: rename one of them"))
+				errors.New("the node is not published, because the followed datacenter has another one with the same name: "+
+					"rename one of them"))
 		default:
 			want[key] = out
 		}

@@ -62,7 +62,7 @@ func (h handlers) put(w http.ResponseWriter, r *http.Request, zone string) (any,
 		return nil, err
 	}
 	if name, _ := dnszone.ParseName(body.Name); body.Name != "" && name != zone { // name is "" if body.Name is invalid
-		return nil, fault.Newf(fault.Invalid, "the body names the DNS zone %.100q, and the path %s", body.Name, dnszone.Display(zone))
+		return nil, fault.Newf(fault.Invalid, "the body names the DNS zone %.100q, and the path names %s", body.Name, dnszone.Display(zone))
 	}
 	if given {
 		in.Settings, in.SourceKey = &body.Settings, body.SourceKey

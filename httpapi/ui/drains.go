@@ -232,7 +232,8 @@ func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 		key, value, found := strings.Cut(part, "=")
 		key = strings.TrimSpace(key)
 		if _, twice := o.NodeMeta[key]; twice || (!found && key != "") {
-			return o, fault.Newf(fault.Invalid, "The node metadata has %.80q: write each key once, as in rack=7, row=2.", part)
+			return o, fault.Newf(fault.Invalid, "The node metadata contains the invalid entry %.80q: write each key once, as in "+
+				"rack=7, row=2.", part)
 		}
 		if found {
 			o.NodeMeta[key] = strings.TrimSpace(value)
@@ -242,7 +243,7 @@ func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 		return o, fault.Newf(fault.Invalid, "Nothing is selected: name a zone or node metadata, or choose the whole datacenter.")
 	}
 	if o.For, err = time.ParseDuration(cmp.Or(f.Get("for"), "2h")); err != nil {
-		return o, fault.Newf(fault.Invalid, "The duration is %.40q: give one such as 2h or 90m.", f.Get("for"))
+		return o, fault.Newf(fault.Invalid, "The duration %.40q is not valid: enter a value such as 2h or 90m.", f.Get("for"))
 	}
 	return o, o.Validate()
 }

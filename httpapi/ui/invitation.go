@@ -77,11 +77,11 @@ func invite(c *call) (any, error) {
 func inviteRequest(t rpc.Target, f url.Values) (*rpc.InviteRequest, error) {
 	ttl, err := time.ParseDuration(cmp.Or(f.Get("ttl"), "0"))
 	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "The duration is %.40q: give one such as 24h.", f.Get("ttl"))
+		return nil, fault.Newf(fault.Invalid, "The duration %.40q is not valid: enter a value such as 24h.", f.Get("ttl"))
 	}
 	uses := number(cmp.Or(f.Get("uses"), "1"))
 	if uses < 1 {
-		return nil, fault.Newf(fault.Invalid, "The number of machines is %.40q: give 1 or more.", f.Get("uses"))
+		return nil, fault.Newf(fault.Invalid, "The number of machines %.40q is not valid: enter 1 or more.", f.Get("uses"))
 	}
 	list := func(name string) []string { return strings.Fields(strings.ReplaceAll(f.Get(name), ",", " ")) }
 	return &rpc.InviteRequest{

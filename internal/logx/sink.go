@@ -85,7 +85,7 @@ func (s *Sink) run() {
 }
 
 // ErrBlocked reports that lines were lost because the sink was blocked.
-var ErrBlocked = errors.New("the agent's log output is blocked; its last lines are lost: check the program or disk that takes the log")
+var ErrBlocked = errors.New("the agent's log output is blocked; its last lines are lost: check the program or disk that receives the log")
 
 // Close writes the queued lines and stops. It gives up after CloseTimeout, since a
 // blocked write cannot be interrupted.

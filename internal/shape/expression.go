@@ -112,7 +112,7 @@ func (s *scan) regexp(expr string) error {
 	}
 	if s.program += size; s.program > maxProgram {
 		return fault.Newf(fault.Invalid,
-			"the regular expression is longer than %d characters with its repetitions written out; simplify it", maxProgram)
+			"the regular expression is longer than %d characters with its repetitions expanded; simplify it", maxProgram)
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func (a *Authority) repeat(ctx context.Context, task string, run func(context.Co
 		}
 		a.setFailure(task, err)
 		if err != nil && warning.Allow(warnInterval) {
-			a.deps.Log.Warn("a duty of the mesh's certificate authority failed; retrying. If it persists, run \"consul doctor\"",
+			a.deps.Log.Warn("a task of the mesh's certificate authority failed; retrying. If it persists, run \"consul doctor\"",
 				zap.String("duty", task), zap.Error(err))
 		}
 		wait, cancel := ctx, func() {}

@@ -125,7 +125,7 @@ func find(rules []Rule, c Caller, fits func(Rule) bool) (int, error) {
 	first := slices.IndexFunc(rules, fits)
 	for _, r := range rules[first+1:] {
 		if fits(r) && r.Service != rules[first].Service {
-			return first, fmt.Errorf("the caller (%s) fits both %q and %q; give each service its own connect.unit",
+			return first, fmt.Errorf("the caller (%s) matches both %q and %q; give each service its own connect.unit",
 				c, rules[first].Service, r.Service)
 		}
 	}

@@ -96,7 +96,7 @@ func (p *Process) awaitSuccessor() {
 			return
 		}
 		if err != nil {
-			p.deps.Log.Error("a new process did not take over, so this one goes on; see that process's log", zap.Error(err))
+			p.deps.Log.Error("a new process did not take over, so this one keeps running; see that process's log", zap.Error(err))
 			sleep.For(p.life, redialTime)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 // idleTime is how long an unused cache entry stays subscribed. It matches the idle time of the agent's views.
 const idleTime = 10 * time.Minute
 
-var errAway = fault.Newf(fault.Unavailable, "the agent is away, and the proxy has not needed this before; see: systemctl status consul")
+var errAway = fault.Newf(fault.Unavailable, "the agent is away, and the proxy has not requested this before; see: systemctl status consul")
 
 // memory caches the agent's latest answers, and subscribes to missing keys on demand.
 type memory struct {
@@ -87,7 +87,8 @@ func (m *memory) get(ctx context.Context, k key) (*value, error) {
 	if e == nil {
 		var added bool
 		if e, agent, added = m.add(k); e == nil {
-			return nil, fmt.Errorf("the proxy follows %d names, which is its limit; unused ones are dropped after %v", maxKeys, idleTime)
+			return nil, fmt.Errorf("the proxy is watching %d names, which is its limit; unused ones are "+
+				"dropped after %v", maxKeys, idleTime)
 		}
 		if added && agent != nil {
 			_ = agent.send(message{Want: &k})

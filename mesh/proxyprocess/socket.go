@@ -98,7 +98,7 @@ func receiveListener(c *net.UnixConn) (net.Listener, error) {
 		fds, _ = syscall.ParseUnixRights(&parts[0])
 	}
 	if len(fds) == 0 {
-		return nil, errors.New("a listener did not arrive; raise LimitNOFILE")
+		return nil, errors.New("a listening socket was not received; raise LimitNOFILE")
 	}
 	file := os.NewFile(uintptr(fds[0]), "listener")
 	defer file.Close()

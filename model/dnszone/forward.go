@@ -61,7 +61,7 @@ func (f Forward) normalized() (out Forward, err error) {
 		return out, nil
 	}
 	if len(f.Datacenters) > MaxForwardDatacenters {
-		return out, fault.Newf(fault.Invalid, "Forward.Datacenters may have %d entries", MaxForwardDatacenters)
+		return out, fault.Newf(fault.Invalid, "Forward.Datacenters may have at most %d entries", MaxForwardDatacenters)
 	}
 	if out.Servers, err = NormalizeServers(f.Servers); err != nil {
 		return out, fault.Newf(fault.Invalid, "Forward.Servers: %w", err)

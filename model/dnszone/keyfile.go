@@ -25,7 +25,7 @@ func ParseKeyFile(text, name string) (*TSIGKey, error) {
 	case len(keys) == 0:
 		return nil, errors.New(`it has no TSIG key with a name and a secret: give a file as "tsig-keygen" or "keymgr -t" writes it`)
 	case len(keys) > 1:
-		return nil, fmt.Errorf("it has %d keys: give a file with one", len(keys))
+		return nil, fmt.Errorf("it has %d keys: use a file with exactly one key", len(keys))
 	}
 	return keys[0], nil
 }

@@ -77,7 +77,7 @@ func (s Settings) normalized() (out Settings, err error) {
 		return out, err
 	}
 	if max(len(s.Transfer.Allow), len(s.Transfer.Notify)) > maxSecondaries {
-		return out, fault.Newf(fault.Invalid, "Transfer.Allow and Transfer.Notify may have %d entries each", maxSecondaries)
+		return out, fault.Newf(fault.Invalid, "Transfer.Allow and Transfer.Notify may have at most %d entries each", maxSecondaries)
 	}
 	for _, text := range s.Transfer.Allow {
 		p, err := netip.ParsePrefix(text)

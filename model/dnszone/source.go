@@ -26,7 +26,7 @@ func (s Source) String() string { return strings.Join(s.Primaries, ", ") }
 
 func (s Source) normalized() (out Source, err error) {
 	if len(s.Primaries) > MaxPrimaries {
-		return out, fault.Newf(fault.Invalid, "Source.Primaries may have %d entries", MaxPrimaries)
+		return out, fault.Newf(fault.Invalid, "Source.Primaries may have at most %d entries", MaxPrimaries)
 	}
 	for _, text := range s.Primaries {
 		at, err := upstream.ParseAddr(text, 53)
@@ -69,7 +69,7 @@ func (e *Editor) checkSecondary(next Settings) error {
 		return fault.Newf(fault.Conflict, `DNS zone %s is a copy of %s, and needs at least one primary: "consul dns zone detach %[1]s" `+
 			"makes it writable", name, e.base.Settings.Source)
 	case !secondary && next.Source.Key != "":
-		return fault.Newf(fault.Invalid, "DNS zone %s has no primary, so it needs no key for one", name)
+		return fault.Newf(fault.Invalid, "DNS zone %s has no primary, so it needs no key for a primary", name)
 	case !secondary:
 	case e.base != nil && was == nil:
 		return fault.Newf(fault.Conflict, "DNS zone %s has records of its own, which a primary would replace: delete it first", name)

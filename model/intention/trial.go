@@ -106,7 +106,7 @@ func setTrial(e *configentry.Entry, until string, now time.Time) error {
 		return err
 	}
 	if !TrialOf(e).Running(now) {
-		return fault.Newf(fault.Invalid, "the trial of %q would end at %s, which has passed at the leader: check the clocks",
+		return fault.Newf(fault.Invalid, "the trial of %q would end at %s, which has passed on the leader's clock: check the clocks",
 			e.Name, until)
 	}
 	return nil

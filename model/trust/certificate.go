@@ -157,11 +157,11 @@ func (id *Identity) Permit(chain []*x509.Certificate, link bool) error {
 	case replaced && (peer == nil || id.Ledger.Machine(peer.ID()) == nil): // a thief may have that root's key
 		return fault.Newf(fault.Denied, "the peer's key is not recorded, and its certificate is from a replaced root: it must renew first")
 	case peer == nil:
-		return fault.Newf(fault.Denied, "the certificate of a site's intermediate cannot stand for a machine")
+		return fault.Newf(fault.Denied, "the certificate of a site's intermediate cannot be used for a machine")
 	case id.Ledger.IsRevoked(peer):
 		return ErrRevoked(peer)
 	case id.Ledger.IsOfUnknownRebuild(peer):
-		return fault.Newf(fault.Denied, "server %.140q belongs to a rebuild of %s that this machine does not follow",
+		return fault.Newf(fault.Denied, "server %.140q belongs to a rebuild of %s that this machine does not recognise",
 			peer.Name, peer.Site.Datacenter)
 	case peer.Site == own:
 		return nil

@@ -68,7 +68,7 @@ func CheckName(name string) error {
 // label, so the labels of DNS lookups are reserved.
 func CheckDatacenter(name string) error {
 	if slices.Contains([]string{"service", "node", "query", "connect", "virtual", "addr", "ingress", "all"}, name) {
-		return fault.Newf(fault.Invalid, "the datacenter name %q has a meaning in DNS lookups: choose another", name)
+		return fault.Newf(fault.Invalid, "the datacenter name %q is reserved in DNS lookups: choose another", name)
 	}
 	if !datacenterForm.MatchString(name) {
 		return fault.Newf(fault.Invalid, `the datacenter name %.80q is not valid: use up to 63 lower-case letters, digits, "_" and "-"`, name)

@@ -76,7 +76,7 @@ func Parse(text string) (a Address, err error) {
 	case "tls":
 		a.Transport = TLS
 		if path != "" {
-			return a, fmt.Errorf("%.100q has a path, which only https:// takes", text)
+			return a, fmt.Errorf("%.100q has a path, which only https:// accepts", text)
 		}
 	case "https":
 		a.Transport, a.Path, port = HTTPS, "/"+cmp.Or(path, defaultPath[1:]), httpsPort

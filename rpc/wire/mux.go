@@ -355,7 +355,7 @@ func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) err
 	case h.To != m.deps.NodeID:
 		a = answer{reason: OtherNode, id: m.deps.NodeID}
 		err = fault.Newf(fault.Unavailable,
-			"refused a raft stream for node %q; this is node %s, which has that server's former address", h.To, m.deps.NodeID)
+			"refused a raft stream for node %q; this is node %s, which has taken over that server's former address", h.To, m.deps.NodeID)
 	case m.raft.isClosed():
 		a.reason, err = Closing,
 			fault.Newf(fault.Unavailable, "this server is shutting down and accepts no connections; use another server")

@@ -51,7 +51,7 @@ func (s *Ops) block(ctx context.Context, in *rpc.ACLBlockRequest) (*rpc.ACLBlock
 		return nil, fault.Newf(fault.Invalid, "the anonymous token cannot be blocked: requests without a token use it")
 	case secret != "" && secret == in.Token, strings.EqualFold(accessor, caller.Token.AccessorID):
 		return nil, fault.Newf(fault.Invalid,
-			"a token cannot block itself, because nobody might be left to unblock it: send the request with another token")
+			"a token cannot block itself, because there might be nobody left to unblock it: send the request with another token")
 	case secret == "" && s.IsPrimary():
 		return nil, fault.Newf(fault.NotFound, "Cannot find token to block: \"consul acl token list\" shows the IDs")
 	case secret == "" && s.IsSecret(in.Accessor):

@@ -162,7 +162,7 @@ func (o *loginOps) newLoginToken(m *acl.AuthMethod, p *acl.Proven) (*acl.Token, 
 	now := o.acls()
 	t := &acl.Token{AuthMethod: m.Name, Local: m.TokenLocality != acl.GlobalTokens}
 	if !t.Local && !o.IsPrimary() { // replication would delete the token
-		return nil, fault.Newf(fault.Conflict, "auth method %q makes global tokens, and datacenter %s is no longer the primary: "+
+		return nil, fault.Newf(fault.Conflict, "auth method %q issues global tokens, and datacenter %s is no longer the primary: "+
 			"create the method in %s, and log in there", m.Name, o.Config.Datacenter, o.Primary())
 	}
 	named := &acl.Token{}

@@ -39,7 +39,8 @@ func primaryWrite[In, Out any](s *Backend, m rpc.Method[In, Out], write Handler[
 		out, err := write(ctx, in)
 		if err == nil && was && !s.IsPrimary() {
 			return nil, fault.Newf(fault.Conflict,
-				"datacenter %s became the primary during the write, and may lack it: check that, and repeat the write", s.Primary())
+				"datacenter %s became the primary during the write, and may not have received it: check the data, and "+
+					"repeat the write", s.Primary())
 		}
 		return out, err
 	}

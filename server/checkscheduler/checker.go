@@ -53,7 +53,7 @@ func (s *Schedule) forgetCheckers(now time.Time) {
 	for node, c := range s.checkers {
 		if c.waiting == 0 && now.Sub(c.heard) >= patience {
 			delete(s.checkers, node)
-			s.log.Warn("a checker is silent, and any others run its external checks; check that agent",
+			s.log.Warn("a checker is silent, and any other checkers take over its external checks; check that agent",
 				zap.String("checker", node), zap.Int("others", len(s.checkers)))
 		}
 	}

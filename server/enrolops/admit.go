@@ -54,7 +54,7 @@ func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply,
 		}
 	}
 	if secrets.Digests() != m.Accessors {
-		return nil, fault.Newf(fault.Denied, "machine %s has sent another seed for its tokens than at its enrolment", m.Name)
+		return nil, fault.Newf(fault.Denied, "machine %s has sent another seed for its tokens than the one it enrolled with", m.Name)
 	}
 	out := &rpc.AdmitReply{Machine: *m, Primary: s.Primary()}
 	if m.Site == id.Self.Site {

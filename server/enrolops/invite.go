@@ -118,7 +118,7 @@ func (s *Ops) checkSite(id *identity.State, i *trust.Invitation) error {
 		return fault.Newf(fault.Conflict, `datacenter %s exists already: choose another name, or add a server to it with `+
 			`"consul invite -server -datacenter=%[1]s"`, name)
 	case id.Branches[name] && !i.Site.Branch:
-		return fault.Newf(fault.Conflict, "%s was the name of a branch, and stays reserved for one: choose another name", name)
+		return fault.Newf(fault.Conflict, "%s was the name of a branch, and stays reserved for branches: choose another name", name)
 	case i.Site.Branch && len(unenrolled) > 0:
 		return fault.Newf(fault.Conflict, "a server that is not enrolled would trust a branch fully: enrol %s first", backend.SomeOf(unenrolled))
 	}

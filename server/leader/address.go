@@ -41,7 +41,7 @@ func (r *Reconciler) updateAddress(ctx context.Context, m Member, node *catalog.
 	// The check-and-set fails if the agent has written its node meanwhile. That is fine, since the agent sets the address too.
 	out, err := rpc.Call(ctx, r.Caller, rpc.TxnApply, &rpc.TxnRequest{Ops: []kv.Op{{Node: &kv.NodeOp{Verb: kv.CAS, Node: next}}}})
 	if err == nil && len(out.Errors) == 0 {
-		r.Log.Info("member has another address, updating its node", zap.String("member", m.Name),
+		r.Log.Info("member has moved to another address, updating its node", zap.String("member", m.Name),
 			zap.String("was", node.Address), zap.String("address", m.Address))
 	}
 	return err

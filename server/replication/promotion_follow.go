@@ -307,7 +307,7 @@ func (s *Replicator) acceptPromotion(ctx context.Context, datacenter, secret str
 	}
 	out, err := s.sendPromotions(ctx, datacenter, &rpc.ExchangeRequest{})
 	if err != nil {
-		return false, fmt.Errorf("could not ask datacenter %s for its promotion; repeat the command: %v", datacenter, err)
+		return false, fmt.Errorf("could not ask datacenter %s for its promotion status; repeat the command: %v", datacenter, err)
 	}
 	if p := out.History.Last(); p.Datacenter != datacenter || !s.supersedes(p) {
 		return false, nil

@@ -94,7 +94,7 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 		}
 		if e.IsNetworks() {
 			if err := s.Store.RequireLevel(capability.Continuity); err != nil {
-				tooOld = fault.Newf(fault.Conflict, "the client-networks entry waits: %w", err)
+				tooOld = fault.Newf(fault.Conflict, "the client-networks entry is not replicated yet: %w", err)
 				continue
 			}
 		}
@@ -116,8 +116,8 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 		}
 	}
 	if tooOld != nil && !s.skipped {
-		s.Log.Warn("traffic policies are not copied from the primary datacenter yet; the other config entries are, "+
-			"but splitters, PrioritizeByLocality and LoadBalancer wait",
+		s.Log.Warn("traffic policies are not copied from the primary datacenter yet; the other config entries are, but splitters, "+
+			"PrioritizeByLocality and LoadBalancer are deferred",
 			zap.String("primary", s.Primary()), zap.Error(tooOld))
 	}
 	s.skipped = tooOld != nil

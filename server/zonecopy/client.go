@@ -99,7 +99,7 @@ func (c *client) transfer(ctx context.Context, qtype uint16) (copy *dnszone.Copy
 	return copy, incremental, err
 }
 
-var errOtherSerial = errors.New("the serials within its transfer do not fit together")
+var errOtherSerial = errors.New("the serials within its transfer are inconsistent")
 
 // readZone reads the records of a whole zone, of which rr is the first.
 func (c *client) readZone(r *replies, to *dnszone.Receiver, rr dns.RR, latest uint32) (err error) {
@@ -200,7 +200,7 @@ func (r *replies) message() (*message, error) {
 		return nil, err
 	}
 	if r.bytes += int(size); r.bytes > maxTransfer {
-		return nil, fmt.Errorf("it sends more than the limit of %d MiB in one transfer: divide the zone, or forward it", maxTransfer>>20)
+		return nil, fmt.Errorf("it sent more than the limit of %d MiB in one transfer: divide the zone, or forward it", maxTransfer>>20)
 	}
 	wire := make([]byte, size)
 	if _, err := io.ReadFull(r.conn, wire); err != nil {
@@ -225,7 +225,7 @@ func (r *replies) record() (dns.RR, error) {
 			return nil, err
 		}
 		if r.rest = m.answers; len(r.rest) == 0 {
-			return nil, errors.New("it sends no records: check that it allows transfers")
+			return nil, errors.New("it sent no records: check that it allows transfers")
 		}
 	}
 	rr := r.rest[0]

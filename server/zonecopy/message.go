@@ -28,7 +28,7 @@ type message struct {
 	signed  []byte // the bytes before the TSIG record; the whole message if it is unsigned
 }
 
-var errMalformed = errors.New("it sends a malformed message: check that it is a DNS server")
+var errMalformed = errors.New("it sent a malformed message: check that it is a DNS server")
 
 func unpack(wire []byte) (*message, error) {
 	const headerLen, typeAndClass, fixedLen = 12, 4, 10
@@ -80,13 +80,13 @@ func (m *message) refusal(key *dnszone.TSIGKey) error {
 	case key != nil && m.tsig != nil && m.tsig.Error == dns.RcodeBadTime:
 		return errors.New("it answers BADTIME: compare its clock with the leader's")
 	case key != nil && m.tsig != nil && m.tsig.Error != 0:
-		return fmt.Errorf("it rejects TSIG key %s with %s: give it and -key-file the same name, algorithm and secret",
+		return fmt.Errorf("it rejected TSIG key %s with %s: use the same name, algorithm and secret there and in -key-file",
 			dnszone.Display(key.Name), dns.RcodeToString[int(m.tsig.Error)])
 	case m.Rcode == dns.RcodeRefused, m.Rcode == dns.RcodeNotAuth:
 		return fmt.Errorf("it answers %s: check that it has the zone, and allows transfers to the key or to each server of the "+
 			"primary datacenter", code)
 	default:
-		return fmt.Errorf("it answers with code %d %s: read its log", m.Rcode, code)
+		return fmt.Errorf("it answers with code %d %s: read that server's log", m.Rcode, code)
 	}
 }
 
@@ -134,7 +134,7 @@ func appendName(b []byte, name string) []byte {
 }
 
 func (v *verifier) errUnsigned() error {
-	return fmt.Errorf("its reply is not signed with TSIG key %s: give it the key", dnszone.Display(v.key.Name))
+	return fmt.Errorf("its reply is not signed with TSIG key %s: configure the key on that server", dnszone.Display(v.key.Name))
 }
 
 // verify checks the TSIG signature of the next message. It modifies m.signed.

@@ -72,7 +72,7 @@ func New(cfg Config, deps Deps) *Archiver {
 
 // errBehind means that a backup was skipped because this server's state is empty or outdated. Saving it would displace better
 // archives.
-var errBehind = errors.New("no backup is saved while this server has no leader, is behind it, or awaits a restore")
+var errBehind = errors.New("no backup is saved while this server has no leader, is behind the leader, or awaits a restore")
 
 // Run makes backups until ctx is done.
 func (a *Archiver) Run(ctx context.Context) {
@@ -99,7 +99,7 @@ func (a *Archiver) Run(ctx context.Context) {
 			failures++
 			pause = sleep.Doubled(failures, firstRetry, min(lastRetry, a.cfg.Interval))
 			a.setSaveErr(err)
-			a.deps.Log.Error("could not save a backup; the older archives stay", zap.Error(err), zap.Stringer("retry_in", pause))
+			a.deps.Log.Error("could not save a backup; the older archives are kept", zap.Error(err), zap.Stringer("retry_in", pause))
 		}
 	}
 }

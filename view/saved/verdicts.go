@@ -35,7 +35,7 @@ func ReadVerdicts(path string, log *zap.Logger) *Verdicts {
 		err = json.Unmarshal(data, &s.lost)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("could not read which datacenters were lost; the servers will tell", zap.String("file", path), zap.Error(err))
+		log.Warn("could not read which datacenters were lost; the servers will report them", zap.String("file", path), zap.Error(err))
 	}
 	if err != nil || s.lost == nil {
 		s.lost = map[string]time.Time{}

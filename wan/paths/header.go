@@ -28,7 +28,7 @@ const (
 // maxPacket is the size of the largest gossip packet that the pool accepts.
 const maxPacket = 4096
 
-var errMalformed = errors.New("the connection for gossip or forwarding is malformed")
+var errMalformed = errors.New("the gossip or forwarding connection has a malformed header")
 
 // address is the encoding of a netip.AddrPort.
 type address struct {

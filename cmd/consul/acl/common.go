@@ -78,5 +78,5 @@ func idByPrefix[T any](what, prefix string, all []T, id func(T) string) (string,
 	case 1:
 		return found[0], nil
 	}
-	return "", fmt.Errorf("%d %s IDs begin with %s: give more characters of the ID", len(found), what, prefix)
+	return "", fmt.Errorf("%d %s IDs begin with %s: type more characters to make the prefix unique", len(found), what, prefix)
 }

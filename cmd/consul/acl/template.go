@@ -101,7 +101,7 @@ func (g *grants) previewPolicy(name, file string) (*api.ACLTemplatedPolicy, erro
 		return nil, err
 	}
 	if len(all) > 1 {
-		return nil, fmt.Errorf("%s has %d templated policies; a preview needs a file with one", file, len(all))
+		return nil, fmt.Errorf("%s has %d templated policies; a preview needs a file with exactly one", file, len(all))
 	}
 	return all[0], nil
 }

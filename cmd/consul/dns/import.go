@@ -43,7 +43,7 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 	})
 	return withAgent(c, "importing the DNS zone", 2, 2, func(a agent, args []string) error {
 		if args[1] == "-" && !*yes && !*dry {
-			return errors.New("standard input cannot hold both the file and your answer: use -dry-run, and then -yes")
+			return errors.New("standard input cannot supply both the file and your confirmation: use -dry-run, and then -yes")
 		}
 		f, err := readZoneFile(c, args[0], args[1], format)
 		if err != nil {

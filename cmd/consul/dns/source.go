@@ -118,7 +118,7 @@ left out. The state is ok, failing, held, expired or empty. It needs dns_zone:re
 		case err != nil:
 			return err
 		case z.Type() != dnszone.Secondary:
-			return fmt.Errorf("%s is a %s zone, and only a secondary one has a status", z.Name, z.Type())
+			return fmt.Errorf("%s is a %s zone, and only secondary zones have a status", z.Name, z.Type())
 		case *asJSON:
 			c.JSON(z, "    ")
 			return nil

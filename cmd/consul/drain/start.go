@@ -121,7 +121,7 @@ func check(c *command.Command, o *catalog.DrainOrder, dc, lasts string) (err err
 	}
 	for _, name := range []string{"zone", "node", "datacenter", "service", "for"} {
 		if v, ok := c.Flags.Lookup(name).Value.(*once); ok && v.given > 1 {
-			return fmt.Errorf("-%s is given %d times, but a drain has only one: start a drain for each", name, v.given)
+			return fmt.Errorf("-%s is given %d times, but a drain has only one value for it: start a drain for each", name, v.given)
 		}
 	}
 	if o.WholeDatacenter && dc == "" {

@@ -38,7 +38,7 @@ func (m *Machine) Refusal(ctx context.Context) error {
 		return errors.New("systemd-resolved before version 246 cannot ask a server on port 8600: see docs/guides/forwarding.md")
 	}
 	if _, err := m.Run(ctx, "ip", "-V"); err != nil {
-		return errors.New("the program ip is missing, which creates the link for systemd-resolved: install iproute2")
+		return errors.New("the ip command, which creates the link for systemd-resolved, is missing: install iproute2")
 	}
 	// resolved drops its fallback servers as soon as any link has a server.
 	servers, err := m.serversOfResolved(ctx, nil)

@@ -199,7 +199,7 @@ func (p *Provider) KeepAccess(ctx context.Context) (time.Duration, error) {
 	}
 	left := time.Duration(ttl) * time.Second
 	if ending && left > 0 && left < tokenWarning {
-		return 0, fmt.Errorf("the Vault token ends in %s and cannot be renewed beyond that: %s", left, newToken)
+		return 0, fmt.Errorf("the Vault token expires in %s and cannot be renewed beyond that: %s", left, newToken)
 	}
 	return left / 3, nil
 }

@@ -121,7 +121,7 @@ func (f *File) add(e *Entry) error {
 		f.bytes -= len(e.Name) + len(e.Datacenter)
 	}
 	if f.bytes > dnszone.MaxBytes+dnszone.MaxSetBytes { // a transfer has its SOA record twice
-		return fmt.Errorf("the limit on bytes in all DNS zones is %d, and the records up to here have more", dnszone.MaxBytes)
+		return fmt.Errorf("the limit on bytes in all DNS zones is %d, and the records up to here already need more", dnszone.MaxBytes)
 	}
 	if first == nil {
 		f.byKey[e.Key()], f.Entries = e, append(f.Entries, e)

@@ -185,8 +185,8 @@ func (r *Restore) compareEntries(ctx context.Context, k Kind) (*Plan, error) {
 	}
 	if r.Old && r.Prune && p.Count(Create) > 0 && p.Count(Extra) > 0 &&
 		slices.Contains([]string{"policies", "roles", "binding-rules", "queries"}, k.Name) {
-		return nil, fmt.Errorf("-prune would delete %s, but release 0.2.0 cannot create the archive's under their IDs: "+
-			"upgrade this agent and all servers first", k.Name)
+		return nil, fmt.Errorf("-prune would delete %s, but release 0.2.0 cannot create the archived ones under their IDs: upgrade "+
+			"this agent and all servers first", k.Name)
 	}
 	if !r.Prune {
 		blockTakenNames(p)

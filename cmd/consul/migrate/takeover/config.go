@@ -50,7 +50,7 @@ func readFiles(paths []string) (out []configFile, err error) {
 				}
 			}
 		} else if !isConfig(path) {
-			return nil, fmt.Errorf("%s must end in .hcl or .json: name a copy that does", path)
+			return nil, fmt.Errorf("%s must end in .hcl or .json: name a copy with one of these extensions", path)
 		}
 		for _, name := range names {
 			text, err := readFile(name)

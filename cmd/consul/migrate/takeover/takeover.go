@@ -140,10 +140,10 @@ func (c *conversion) validate() (*configs.Settings, error) {
 	s, warnings, err := configs.Validate([]string{dir}, "", c.Host)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the new agent would not start; correct a copy of the old files, and name that: %s",
+		return nil, fmt.Errorf("the new agent would not start; correct a copy of the old files, and name that copy instead: %s",
 			c.withOrigins(dir, err.Error()))
 	case s.Paths.DataDir != c.NewDataDir:
-		return nil, errors.New("a file of -with sets data_dir: use -new-data-dir instead")
+		return nil, errors.New("a file passed to -with sets data_dir: use -new-data-dir instead")
 	case len(s.Joining.LAN.RetryJoin) == 0:
 		return nil, errors.New("no agent of the new cluster is named: give -retry-join, or retry_join in a file of -with")
 	case slices.Contains(c.oldKeys, s.Gossip.Key):
