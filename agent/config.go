@@ -137,7 +137,7 @@ func (c *Config) Validate() error {
 	case c.CheckOutputMaxSize < 0:
 		return errors.New("check_output_max_size must be positive")
 	case c.SyncInterval < 0:
-		return fmt.Errorf("the interval of synchronising services and checks with the catalog is %v; use 0 or more", c.SyncInterval)
+		return fmt.Errorf("the catalog sync interval for services and checks is %v; use 0 or more", c.SyncInterval)
 	}
 	plan, err := c.plan(&c.Set, &ports{files: new(files)})
 	if err != nil {

@@ -36,7 +36,7 @@ func (d *Daemon) namesAreCurrent(ctx context.Context) error {
 	case status.InvalidToken:
 		return errors.New("the servers do not accept the agent's DNS token")
 	case status.Stale:
-		return errors.New("the agent answers from memory, because it reaches no current server")
+		return errors.New("the agent answers from memory, because it cannot reach an up-to-date server")
 	}
 	return nil
 }

@@ -35,9 +35,9 @@ func OpenRecovery(dataDir string) (*Recovery, error) {
 	lock, err := os.Open(filepath.Join(dir, "lock")) // not durable.LockDir, which would create a missing lock file
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%s has no raft data: name the data_dir of a server", dataDir)
+		return nil, fmt.Errorf("%s has no raft data: specify the data_dir of a server", dataDir)
 	case err != nil:
-		return nil, fmt.Errorf("%w: name the data_dir of a server, as root or as the agent's user", err)
+		return nil, fmt.Errorf("%w: specify the data_dir of a server, as root or as the agent's user", err)
 	}
 	r := &Recovery{dir: dir, lock: lock}
 	if err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {

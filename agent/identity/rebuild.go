@@ -154,7 +154,8 @@ func (k *Keeper) decideRebuild(ctx context.Context, peer *trust.Machine, w enrol
 		return fault.Newf(fault.Unavailable, "server %s is from a rebuild, and is still checking whether a former "+
 			"server answers", s.Self.Name)
 	case trust.Void:
-		return fault.Newf(fault.Unavailable, "server %s is from a rebuild that is void, because a former server has answered", s.Self.Name)
+		return fault.Newf(fault.Unavailable, "server %s belongs to a rebuild that was cancelled because a former "+
+			"server responded", s.Self.Name)
 	}
 	return nil
 }

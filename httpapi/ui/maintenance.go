@@ -182,7 +182,7 @@ func (c *call) maintainExternal(id, reason string, on bool) error {
 	case findCheck(out.Nodes[0].Checks, catalog.SerfHealth) != nil:
 		err = fault.Newf(fault.Invalid, "Node %q has its own agent: run \"consul maint\" there, or use its pages.", node)
 	case out.Nodes[0].Meta[catalog.MetaFollowed] != "": // the next import would undo the change
-		err = fault.Newf(fault.Invalid, "Node %q is a copy from a followed cluster of Consul: change its maintenance there.", node)
+		err = fault.Newf(fault.Invalid, "Node %q is a copy from a followed Consul cluster: change its maintenance there.", node)
 	case on:
 		check := &catalog.Check{
 			CheckID: maintenanceID(id), Name: "Maintenance Mode", ServiceID: id,

@@ -17,7 +17,8 @@ func checkNewRoot(root ca.Root, provider string, s ca.Settings) error {
 		return err
 	}
 	if lacks := strictlyNeeded(c); lacks != "" {
-		return fmt.Errorf("strict verifiers would refuse all leaves below the certificate %q (RFC 5280): create it with %s", c.Subject, lacks)
+		return fmt.Errorf("strict verifiers would refuse all leaf certificates under the certificate %q (RFC 5280): "+
+			"create it with %s", c.Subject, lacks)
 	}
 	// Vault silently caps a root's lifetime at the mount's max lease TTL. Check the lifetime in the certificate, so that a retry
 	// fails too when it reuses the shortened root from the mount.

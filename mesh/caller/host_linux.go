@@ -110,7 +110,7 @@ func (k *Kernel) testStamps() error {
 	case got == stamp{}:
 		return errNoStamp
 	case got != stamp{userHash(uid), cgroupHash(cgroup)}:
-		return errors.New("the rules of consul-mesh name other users or cgroups than the proxy sees")
+		return errors.New("the rules of consul-mesh specify users or cgroups that differ from those the proxy sees")
 	}
 	k.trusted.Store(true)
 	return k.announce()

@@ -80,7 +80,7 @@ func (f Forward) normalized() (out Forward, err error) {
 		out.Datacenters[catalog.Fold(dc)] = servers
 	}
 	if size := len(out.String()); size > maxForwardBytes {
-		return out, fault.Newf(fault.Invalid, "Forward has %d bytes, and the limit is %d: name a service instead", size, maxForwardBytes)
+		return out, fault.Newf(fault.Invalid, "Forward has %d bytes, and the limit is %d: specify a service instead", size, maxForwardBytes)
 	}
 	return out, nil
 }

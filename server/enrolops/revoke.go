@@ -26,7 +26,7 @@ func (s *Ops) revoke(ctx context.Context, in *rpc.RevokeRequest) (*rpc.RevokeRep
 		return nil, err
 	}
 	if (in.Node == "") == (in.Site == "") {
-		return nil, fault.Newf(fault.Invalid, "name either a machine or a site to revoke")
+		return nil, fault.Newf(fault.Invalid, "specify either a machine or a site to revoke")
 	}
 	id, err := s.begin(ctx)
 	if err != nil {

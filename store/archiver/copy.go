@@ -39,7 +39,7 @@ func (a *Archiver) copy(ctx context.Context, file string) error {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay): // a background child may keep the output open
 		return nil
 	case ctx.Err() != nil:
-		err = errors.New("it was killed because the agent stops")
+		err = errors.New("it was killed because the agent is shutting down")
 	case bounded.Err() != nil:
 		err = fmt.Errorf("it was killed after %s", a.copyLimit)
 	}

@@ -56,7 +56,7 @@ With -key-file, the key has the secret and the algorithm of an existing one.
 				return err
 			}
 			if isSet(c, "algorithm") && given.Algorithm != "" && !strings.EqualFold(given.Algorithm, k.Algorithm) {
-				return fmt.Errorf("%s has another algorithm than -algorithm: leave the option out", *file)
+				return fmt.Errorf("%s uses a different algorithm from -algorithm: leave the option out", *file)
 			}
 			k.Secret, k.Algorithm = given.Secret, cmp.Or(given.Algorithm, k.Algorithm)
 		}

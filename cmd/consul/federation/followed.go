@@ -26,7 +26,7 @@ func readFollowed(c *command.Command, client *api.Client, o *condition.Overview)
 	case len(o.Datacenters) == 0 || o.Datacenters[0].State != condition.StateNoLeader:
 		_, err = client.Raw().Query("/v1/operator/federation", &all, c.Query())
 	case o.Follows:
-		err = errors.New("only the leader knows their state, and there is none")
+		err = errors.New("only the leader knows their state, and there is no leader")
 	}
 	return all, err
 }
