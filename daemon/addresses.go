@@ -101,7 +101,7 @@ func (d *Daemon) watchAddresses(ctx context.Context) {
 	for moved := false; !moved && sleep.For(ctx, lookEvery); {
 		lost, err := d.addresses.Look()
 		if err != nil && w.unreadable.Allow(lookWarning) {
-			d.log.Warn("cannot read this machine's addresses, so the loss of one is not noticed; retrying", zap.Error(err))
+			d.log.Warn("cannot list this machine's addresses, so the agent will not notice if one is removed; retrying", zap.Error(err))
 		}
 		d.local.SetLostAddresses(lost)
 		w.report(d.lostAdvertised(lost))

@@ -145,7 +145,7 @@ func cancel(c *command.Command, gate *dryrun.Gate, client *api.Client, prefix st
 	case len(all) == 0:
 		return errors.New("no active drain with this ID was found; see \"consul drain list\"")
 	case len(all) > 1:
-		return errors.New("several IDs begin like this; give more of the ID, or -datacenter")
+		return errors.New("several drains match this ID prefix; use a longer prefix, or specify -datacenter")
 	}
 	d := all[0]
 	risks, err := gate.Preview(client.Raw(), &api.WriteOptions{Datacenter: d.Datacenter}, preview.Change{EndDrain: d.ID})
