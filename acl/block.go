@@ -41,7 +41,8 @@ func AccessorDigest(accessor string) Digest { return SecretDigest(strings.ToLowe
 // ErrBlocked returns the error for a blocked token. Its text ends with the text of ErrNoToken, so that clients treat both errors
 // alike.
 func ErrBlocked(accessor, datacenter string) error {
-	return fault.Newf(fault.Denied, "the token with AccessorID '%s' is blocked in datacenter %s: ACL not found", accessor, datacenter)
+	return fault.Because(fault.BlockedToken,
+		fault.Newf(fault.Denied, "the token with AccessorID '%s' is blocked in datacenter %s: ACL not found", accessor, datacenter))
 }
 
 // Forget removes the cached tokens for which gone(accessor ID) is true, so that the down policy cannot use them while the servers

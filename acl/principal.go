@@ -2,7 +2,6 @@ package acl
 
 import (
 	"errors"
-	"strings"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -36,20 +35,21 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 		return nil
 	}
 	if Assumed(b.Rules) {
-		return fault.Newf(fault.Denied, downDenial+`, and acl.down_policy does not grant '%s:%s'. Run "consul status"`, r, want)
+		return fault.Because(fault.DownPolicy, fault.Newf(fault.Denied,
+			"Permission denied: the agent cannot check the token, because no server that knows it answers, "+
+				`and acl.down_policy does not grant '%s:%s'. Run "consul status"`, r, want))
 	}
 	return fault.Newf(fault.Denied, "%s", Refusal(b.Accessor, r, name, want))
 }
 
-const downDenial = "Permission denied: the agent cannot check the token, because no server that knows it answers"
-
-// DeniedByDownPolicy reports whether err is a denial by the down policy, which may stop when the outage ends. It matches the
-// text, because only an error's kind and text survive an RPC.
+// DeniedByDownPolicy reports whether err is a denial that may end with an outage.
 func DeniedByDownPolicy(err error) bool {
-	return errors.Is(err, fault.Denied) && strings.Contains(err.Error(), downDenial)
+	return errors.Is(err, fault.Denied) && errors.Is(err, fault.DownPolicy)
 }
 
 func (b *Principal) Expired(now time.Time) bool { return b.Ends != nil && !now.Before(*b.Ends) }
 
 // ErrNoToken returns the error for an unknown secret. Clients match on its text.
-func ErrNoToken() error { return fault.Newf(fault.Denied, "ACL not found") }
+func ErrNoToken() error {
+	return fault.Because(fault.UnknownToken, fault.Newf(fault.Denied, "ACL not found"))
+}

@@ -20,9 +20,9 @@ import (
 // queryAPI serves /v1/query.
 type queryAPI struct{ *Server }
 
-// missing maps a "Query not found" error to status 404 and returns other errors unchanged.
+// missing maps the error for an unknown query to status 404 and returns other errors unchanged.
 func (s queryAPI) missing(err error) error {
-	if errors.Is(err, fault.NotFound) && err.Error() == "Query not found" {
+	if errors.Is(err, fault.NotFound) && errors.Is(err, fault.UnknownQuery) {
 		return edge.Failed(http.StatusNotFound, err.Error())
 	}
 	return err

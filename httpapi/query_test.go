@@ -19,7 +19,7 @@ import (
 // queryCaller answers the operations on queries: those of the ID or name "gone"
 // with what is the matter.
 func queryCaller(_ context.Context, _ string, in, out any) error {
-	missing := fault.Newf(fault.NotFound, "Query not found")
+	missing := fault.Because(fault.UnknownQuery, fault.Newf(fault.NotFound, "Query not found"))
 	q := &query.Query{ID: "i", Name: "q", Service: query.Service{Service: "web"}}
 	switch in := in.(type) {
 	case *rpc.QueryApplyRequest:

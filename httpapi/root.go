@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"crypto/subtle"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -78,7 +79,7 @@ func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Requ
 // specifies no permission, so for writes that only the primary datacenter performs, the message gives the permission that is
 // usually needed.
 func (s *Server) explainForeign(rt edge.Route, r *http.Request, refusal error) error {
-	if refusal.Error() != acl.ErrNoToken().Error() || strings.HasPrefix(rt.Path, "/v1/agent/") {
+	if !errors.Is(refusal, fault.UnknownToken) || strings.HasPrefix(rt.Path, "/v1/agent/") {
 		return refusal
 	}
 	if who, err := s.Principal(r); err != nil || !trust.IsMachineToken(who.Accessor, edge.Token(r)) {

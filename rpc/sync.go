@@ -1,8 +1,6 @@
 package rpc
 
 import (
-	"errors"
-
 	"consul.internal/internal/fault"
 )
 
@@ -39,6 +37,7 @@ type SyncResult struct {
 	Failed bool
 	Kind   string // the fault.Kind of the error
 	Text   string
+	Reason fault.Reason `cbor:",omitempty"`
 }
 
 // NewSyncResult converts err, which may be nil, to a SyncResult.
@@ -46,16 +45,13 @@ func NewSyncResult(err error) SyncResult {
 	if err == nil {
 		return SyncResult{}
 	}
-	return SyncResult{Failed: true, Kind: string(fault.Of(err)), Text: err.Error()}
+	return SyncResult{Failed: true, Kind: string(fault.Of(err)), Text: err.Error(), Reason: fault.ReasonOf(err)}
 }
 
 // Err converts r back to an error. It returns nil if the change succeeded.
 func (r SyncResult) Err() error {
-	switch {
-	case !r.Failed:
+	if !r.Failed {
 		return nil
-	case r.Kind == "":
-		return errors.New(r.Text)
 	}
-	return fault.With(fault.Kind(r.Kind), errors.New(r.Text))
+	return fault.FromPeer(fault.Kind(r.Kind), r.Reason, r.Text)
 }

@@ -145,7 +145,9 @@ func (s *Server) registerHandlers() {
 func (s *Server) ServeStream(ctx context.Context, name string, c rpc.Stream) error {
 	hold, ok := s.streams[name]
 	if !ok {
-		return fault.Newf(fault.NotFound, "this server does not know the stream %q; it may run an older version than the caller", name)
+		// Callers of release 0.4.0 match this text.
+		return fault.Because(fault.UnknownOperation,
+			fault.Newf(fault.NotFound, "this server does not know the stream %q; it may run an older version than the caller", name))
 	}
 	return hold(ctx, c)
 }

@@ -3,10 +3,10 @@ package intentions
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
 	"consul.internal/model/intention"
 )
 
@@ -34,8 +34,7 @@ func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	_, err = a.apply(r, intention.SetTrial, i)
 	switch {
-	case err != nil && strings.Contains(err.Error(), "Invalid Intention operation"):
-		// an older leader's error can be recognized only by its text
+	case fault.OldPeerLacksIntentionOp(err):
 		return nil, fmt.Errorf("the leader of the primary datacenter runs a release without trials: upgrade all servers first (%w)", err)
 	case r.Method == http.MethodDelete:
 		return true, err

@@ -164,7 +164,7 @@ func (c *call) setProblem(pg *page, err error) {
 		if hidden {
 			p.Text = "You are not logged in at this agent."
 		}
-	case loggedIn && p.Denied && strings.Contains(p.Text, acl.ErrNoToken().Error()):
+	case loggedIn && p.Denied && isTokenNotFound(err):
 		// Looking up a nonexistent token yields the same error, so check the user's own token.
 		if _, err := rpc.Call(c.r.Context(), c.Caller, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: c.options()}); err == nil {
 			*p = problem{Title: "Not found", Text: "This token does not exist in " + c.dc + "."}
@@ -172,6 +172,15 @@ func (c *call) setProblem(pg *page, err error) {
 			p.Title, p.Text = "Log in to see it", "Your token was deleted, has expired, or is not valid in "+c.dc+" (ACL not found)."
 		}
 	}
+}
+
+// isTokenNotFound reports whether err is one of the errors that the API reports as "ACL not found".
+func isTokenNotFound(err error) bool {
+	switch fault.ReasonOf(err) {
+	case fault.UnknownToken, fault.BlockedToken, fault.UnknownAccessor, fault.NotBootstrapped:
+		return true
+	}
+	return false
 }
 
 func problemOf(err error) (*problem, int) {

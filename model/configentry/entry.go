@@ -168,12 +168,10 @@ const NewerPolicy = KindTrafficPolicy + " with Everywhere"
 // ThresholdPolicy is like NewerPolicy, but for a policy that sets LastResortBelow, which a 0.4.0 server does not support.
 const ThresholdPolicy = KindTrafficPolicy + " with LastResortBelow"
 
-// ExplainOldServer adds upgrade advice to the error with which an older server rejects a newer kind. It recognizes that error
-// by its text, since nothing else identifies it. Other errors are returned unchanged.
+// ExplainOldServer adds upgrade advice to the error with which an older server rejects a newer kind. Other errors are
+// returned unchanged.
 func ExplainOldServer(err error) error {
-	rejects := func(kind string) bool {
-		return err != nil && strings.HasSuffix(err.Error(), "invalid config entry kind: "+kind)
-	}
+	rejects := func(kind string) bool { return fault.OldPeerLacksConfigKind(err, kind) }
 	if rejects(ThresholdPolicy) {
 		return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.5.0: upgrade all servers first (%w)", err)
 	}

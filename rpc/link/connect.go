@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"consul.internal/internal/tlsx"
@@ -133,7 +134,7 @@ func cause(err error) error {
 		err = call.Err
 	}
 	switch {
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), strings.Contains(err.Error(), "connection reset"):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		return errBroken
 	case errors.Is(err, context.DeadlineExceeded), os.IsTimeout(err):
 		return errors.New("no answer")

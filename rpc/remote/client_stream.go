@@ -41,6 +41,9 @@ func (s *clientStream) Recv(into any) error {
 		return nil
 	}
 	if !errors.Is(err, io.EOF) {
+		if rep.err == nil { // the stream has ended, so its trailer may be read
+			rep.trailer = s.stream.Trailer()
+		}
 		err = s.explain(err, rep)
 	}
 	_ = s.Close() // never fails

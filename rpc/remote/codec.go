@@ -2,6 +2,7 @@ package remote
 
 import (
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
 
 	"consul.internal/rpc/codec"
 )
@@ -28,8 +29,9 @@ type request struct {
 // reply is an incoming message. It records any decoding error, which gRPC would otherwise replace
 // with its own.
 type reply struct {
-	out any
-	err error
+	out     any
+	err     error
+	trailer metadata.MD // set when the call has ended
 }
 
 func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {

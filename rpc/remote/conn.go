@@ -133,7 +133,7 @@ func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 	channel := c.begin(method != pingMethod)
 	defer c.end()
 	req, rep := &request{in: in}, &reply{out: out}
-	err := channel.Invoke(outgoing(ctx), pathPrefix+method, req, rep)
+	err := channel.Invoke(outgoing(ctx), pathPrefix+method, req, rep, grpc.Trailer(&rep.trailer))
 	if err == nil && rep.err == nil {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (c *Conn) explain(ctx context.Context, err error, req *request, rep *reply)
 	case rep.err != nil:
 		return fmt.Errorf("reply of server %s cannot be decoded: %w", c.cfg.Addr, rep.err)
 	}
-	if said := fromWire(err); said != nil {
+	if said := fromWire(err, rep.trailer); said != nil {
 		return said
 	}
 	if st := status.Convert(err); st.Code() == codes.ResourceExhausted && ctx.Err() == nil {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 
 	"consul.internal/internal/fault"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -24,8 +26,14 @@ func kinds() []fault.Kind {
 	}
 }
 
-// toWire returns a handler's error as a gRPC status.
-func toWire(err error) error {
+// reasonKey is the gRPC trailer that carries the fault.Reason of a handler's error. Older releases ignore it.
+const reasonKey = "fault-reason"
+
+// toWire returns a handler's error as a gRPC status, and puts its reason into the trailer of ss.
+func toWire(ss grpc.ServerStream, err error) error {
+	if reason := fault.ReasonOf(err); reason != "" {
+		ss.SetTrailer(metadata.Pairs(reasonKey, string(reason)))
+	}
 	code := codes.Code(codeBase)
 	kind := fault.Of(err)
 	for i, k := range kinds() {
@@ -41,19 +49,21 @@ func toWire(err error) error {
 }
 
 // fromWire is the inverse of toWire. It returns nil if err did not come from a handler.
-func fromWire(err error) error {
+func fromWire(err error, trailer metadata.MD) error {
 	st := status.Convert(err)
 	i := int(st.Code()) - codeBase
-	switch known := kinds(); {
-	case i < 0:
+	if i < 0 {
 		return nil
-	case i == 0:
-		return errors.New(st.Message())
-	case i < len(known):
-		return fault.With(known[i], errors.New(st.Message()))
-	default: // a kind added by a newer version
-		return fault.With(fault.Unknown, errors.New(st.Message()))
 	}
+	kind := fault.Unknown // for a kind added by a newer release
+	if known := kinds(); i < len(known) {
+		kind = known[i]
+	}
+	var reason fault.Reason
+	if values := trailer.Get(reasonKey); len(values) > 0 {
+		reason = fault.Reason(values[0])
+	}
+	return fault.FromPeer(kind, reason, st.Message())
 }
 
 // LostError reports that a call got no response: the server was unreachable, the connection
@@ -93,14 +103,10 @@ func newLostError(ctx context.Context, addr string, sent bool, err error) error 
 	return fault.With(kind, &LostError{Addr: addr, Sent: sent, Err: cause})
 }
 
-// unknownStream is the error text that servers running releases 0.2.0 and 0.3.0 return for an unsupported operation. It says
-// "stream" because they treat every unknown call as a stream.
-const unknownStream = "this server does not know the stream %q; it may run an older version than the caller"
-
-// explainUnknown rewords the unknownStream error for method, and returns other errors unchanged. The original text says "this
+// explainUnknown rewords the error for an unsupported method, and returns other errors unchanged. The original text says "this
 // server", which users would mistake for the agent that they called, although that agent may be up to date.
 func explainUnknown(method string, err error) error {
-	if !errors.Is(err, fault.NotFound) || err.Error() != fmt.Sprintf(unknownStream, method) {
+	if !errors.Is(err, fault.UnknownOperation) && !fault.OldPeerLacksOperation(err, method) {
 		return err
 	}
 	return fault.Newf(fault.NotFound,

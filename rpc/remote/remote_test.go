@@ -412,7 +412,24 @@ func TestStrangers(t *testing.T) {
 	})
 }
 
-// TestOlderServer calls a server that refuses an operation in the words of release 0.2.0.
+// TestReasonCrossesTheWire uses a text from which the fallback for older releases cannot infer the reason.
+func TestReasonCrossesTheWire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		defer p.close(t)
+		for _, want := range []fault.Reason{fault.DownPolicy, ""} {
+			p.handler.failWith = fault.Because(want, fault.Newf(fault.Denied, "new words"))
+			_, err := rpc.Call(t.Context(), p.conn, fail, &thing{})
+			for path, err := range map[string]error{"Call": err, "SyncResult": rpc.NewSyncResult(p.handler.failWith).Err()} {
+				if got := fault.ReasonOf(err); got != want || fault.Of(err) != fault.Denied {
+					t.Errorf("%s returned %q of kind %q with reason %q, want a denial with reason %q", path, err, fault.Of(err), got, want)
+				}
+			}
+		}
+	})
+}
+
+// TestOlderServer calls a server that refuses an operation in the words of release 0.3.0.
 func TestOlderServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)

@@ -89,7 +89,7 @@ func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 			err = errors.New("the operation failed because of a bug; see the log of the server")
 		}
 		if err != nil {
-			err = toWire(err)
+			err = toWire(ss, err)
 		}
 	}()
 	if !ours {

@@ -220,7 +220,9 @@ func (s *Ops) cloneToken(ctx context.Context, in *rpc.ACLTokenCloneRequest) (*rp
 	return s.tokenReply(t.AccessorID)
 }
 
-func errNoSuchToken() error { return fault.Newf(fault.Denied, "token does not exist: ACL not found") }
+func errNoSuchToken() error {
+	return fault.Because(fault.UnknownAccessor, fault.Newf(fault.Denied, "token does not exist: ACL not found"))
+}
 
 func (s *Ops) deleteToken(ctx context.Context, in *rpc.ACLDeleteRequest) (*rpc.Empty, error) {
 	if old := s.Store.State().ACLs(nil).Token(in.ID); (old == nil || !old.Local) && !s.IsPrimary() {

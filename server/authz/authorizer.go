@@ -153,8 +153,8 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 		case token == nil && secret == acl.AnonymousSecret:
 			token = acl.Anonymous()
 		case token == nil && r.awaitsBootstrap(now): // clients match this text
-			return nil, fault.Newf(fault.Denied,
-				"ACL system must be bootstrapped before making any requests that require authorization: ACL not found")
+			return nil, fault.Because(fault.NotBootstrapped, fault.Newf(fault.Denied,
+				"ACL system must be bootstrapped before making any requests that require authorization: ACL not found"))
 		case token == nil:
 			return nil, acl.ErrNoToken()
 		}

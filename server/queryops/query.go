@@ -22,7 +22,9 @@ import (
 	"github.com/hashicorp/go-uuid"
 )
 
-func queryNotFound() error { return fault.Newf(fault.NotFound, "Query not found") }
+func queryNotFound() error {
+	return fault.Because(fault.UnknownQuery, fault.Newf(fault.NotFound, "Query not found"))
+}
 
 // apply creates, updates or deletes a query.
 func (s *Ops) apply(ctx context.Context, in *rpc.QueryApplyRequest) (*rpc.QueryApplyReply, error) {

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strings"
+	"syscall"
 
 	"consul.internal/configs/debugconfig"
 	"consul.internal/gossip/cloudjoin"
@@ -44,5 +44,5 @@ func (p *checker) hidesCredentials(list []string) bool {
 
 // absent reports whether err says that nothing listens at the agent's address.
 func absent(err error) bool {
-	return strings.Contains(err.Error(), "connection refused") || strings.Contains(err.Error(), "no such file")
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
 }

@@ -6,12 +6,12 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
 )
@@ -115,7 +115,7 @@ func requestUndo(c *command.Command, dc, zone string, parameters url.Values, dry
 	switch {
 	case err == nil:
 		return effect, nil
-	case strings.Contains(err.Error(), "is not the ID of a change"): // release 0.4.0 takes the path for an ID
+	case fault.OldPeerLacksZoneUndo(err):
 		return effect, command.Failure("Error undoing the changes to zone %s: the agent runs a release before 0.5.0; upgrade it and the "+
 			"servers first", zone)
 	}
