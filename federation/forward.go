@@ -12,7 +12,7 @@ import (
 )
 
 // target reports whether a stream must be forwarded to a remote datacenter or the leader and, if
-// so, returns a function that opens the onward stream. View subscriptions are always served locally.
+// so, returns a function that opens the onward stream. The obsolete rpc.ViewSubscribe is refused locally.
 func (h inbound) target(ctx context.Context, name string) (func(context.Context) (rpc.Stream, error), bool) {
 	dc := rpc.DatacenterFrom(ctx)
 	if dc == "" || name == rpc.ViewSubscribe.Name {

@@ -61,7 +61,7 @@ func (r *Router) sessionAt(ctx context.Context, sv Server, limit view.Detour) (v
 	case !errors.Is(err, push.ErrUnanswered):
 		return nil, err
 	case sv.isUnsupported():
-		err = errUnsupported
+		err = push.ErrOldServer
 	}
 	return nil, fault.With(fault.Unavailable, &remote.LostError{Addr: sv.Addr, Err: err})
 }

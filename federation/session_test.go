@@ -25,19 +25,20 @@ func TestUnansweredSession(t *testing.T) {
 			c.client.SetServers([]federation.Server{{ID: "id-0", Name: "s0", Addr: addr(0) + ":8300", Datacenter: "dc1", Level: level}})
 			return c.client
 		}
-		for _, level := range []capability.Level{0, 2, 3, 4} {
+		for _, level := range []capability.Level{0, capability.Outage, capability.Latest} {
 			if _, err := at(level).Session(t.Context(), "dc1"); !errors.Is(err, push.ErrUnanswered) {
 				t.Errorf("a server of level %d: %v, want the error of push", level, err)
 			}
 		}
-		_, err := at(capability.First).Session(t.Context(), "dc1")
-		if !remote.Lost(err) || !strings.Contains(err.Error(), upgradeAdvice) {
-			t.Errorf("a server of release 0.1.0: %v, want the advice to upgrade", err)
+		for _, level := range []capability.Level{capability.First, capability.Mesh} {
+			if _, err := at(level).Session(t.Context(), "dc1"); !remote.Lost(err) || !strings.Contains(err.Error(), upgradeAdvice) {
+				t.Errorf("a server of release %s: %v, want the advice to upgrade", level.Release(), err)
+			}
 		}
 	})
 }
 
-const upgradeAdvice = "upgrade it to 0.2.0 or 0.3.0 first"
+const upgradeAdvice = "upgrade the server"
 
 func TestUnsupportedServerIsLoggedOnce(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)
@@ -46,7 +47,7 @@ func TestUnsupportedServerIsLoggedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	for _, level := range []capability.Level{0, capability.First, capability.First, capability.Mesh, capability.Latest} {
+	for _, level := range []capability.Level{0, capability.Mesh, capability.Mesh, capability.First, capability.Latest} {
 		r.SetServers([]federation.Server{{ID: "id-0", Name: "s0", Datacenter: "dc1", Level: level}})
 	}
 	lines := logs.FilterField(zap.String("server", "s0")).All()

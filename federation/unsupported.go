@@ -1,17 +1,13 @@
 package federation
 
 import (
-	"errors"
-
 	"consul.internal/model/capability"
+	"consul.internal/rpc/push"
 	"go.uber.org/zap"
 )
 
-var errUnsupported = errors.New("the server runs release 0.1.0, which cannot send names to this agent: " +
-	"upgrade it to 0.2.0 or 0.3.0 first, and then to this release")
-
 // isUnsupported reports whether gossip shows the server to be more than two releases behind.
-func (sv Server) isUnsupported() bool { return sv.Level == capability.First }
+func (sv Server) isUnsupported() bool { return sv.Level != 0 && sv.Level <= capability.Mesh }
 
 // warnUnsupported logs one warning for each server that runs an unsupported release. The problem would otherwise go unnoticed:
 // failed sessions are logged only at debug level, and servers of the same datacenter need no sessions with each other. The caller
@@ -26,7 +22,7 @@ func (r *Router) warnUnsupported(servers []Server) {
 		r.unsupported[sv.ID] = true
 		if !logged[sv.ID] {
 			r.deps.Logger.Warn("a server runs an unsupported release",
-				zap.String("server", sv.Name), zap.String("datacenter", sv.Datacenter), zap.Error(errUnsupported))
+				zap.String("server", sv.Name), zap.String("datacenter", sv.Datacenter), zap.Error(push.ErrOldServer))
 		}
 	}
 }

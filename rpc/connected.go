@@ -24,7 +24,7 @@ type ConnectedRequest struct {
 // ConnectedReply describes the push sessions at one server.
 type ConnectedReply struct {
 	Nodes   []string // case-folded node names, in any order
-	Unnamed int      // number of gRPC sessions, which lack a node name; only releases before 0.3.0 open them
+	Unnamed int      // number of sessions without a node name; only servers before 0.5.0 accept and report them
 	Faults  DNSFaults
 }
 

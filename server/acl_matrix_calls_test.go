@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -11,11 +12,13 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/kv"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
+	"consul.internal/rpc/push"
 	"consul.internal/store"
 	"consul.internal/test/servertest"
 	"consul.internal/view"
@@ -658,11 +661,8 @@ func callStream(m *matrix, name string, hear any, say ...any) error {
 	for _, v := range say {
 		err = errors.Join(err, near.Send(v))
 	}
-	for err == nil {
+	if err == nil {
 		err = near.Recv(hear)
-		if e, is := hear.(*view.Event); !is || !e.Heartbeat {
-			break // an event that says something
-		}
 	}
 	_ = near.Close()
 	if end := ended(); end != nil && !errors.Is(end, io.EOF) {
@@ -671,11 +671,48 @@ func callStream(m *matrix, name string, hear any, say ...any) error {
 	return err
 }
 
+// firstEvent opens a session as package push does, and returns the answer to a.
+func firstEvent(m *matrix, a view.Ask) (view.Event, error) {
+	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute) // far more than it takes
+	defer cancel()
+	woken := make(chan struct{}, 1)
+	session, err := m.Server.Subscribe(ctx, push.Request{}, func() { notify.Signal(woken) })
+	if err != nil {
+		return view.Event{}, err
+	}
+	defer session.Close()
+	if err := session.Send(a); err != nil {
+		return view.Event{}, cmp.Or(session.Refused(), err)
+	}
+	for {
+		e, ok, again, err := session.Next(false)
+		if err != nil {
+			return e, cmp.Or(session.Refused(), err)
+		}
+		if ok && !e.Heartbeat {
+			return e, nil
+		}
+		if ok {
+			continue
+		}
+		var retry <-chan time.Time
+		if !again.IsZero() {
+			retry = time.After(time.Until(again))
+		}
+		select {
+		case <-woken:
+		case <-retry:
+		case <-session.Done():
+		case <-ctx.Done():
+			return e, ctx.Err()
+		}
+	}
+}
+
 func streamCalls() map[string]call {
 	follow := func(subject view.Subject) call {
 		return func(m *matrix, s string) (bool, error) {
-			var e view.Event
-			err := callStream(m, rpc.ViewSubscribe.Name, &e, &view.Ask{Subject: subject, Secret: s})
+			e, err := firstEvent(m, view.Ask{Subject: subject, Secret: s})
 			return len(e.Changes) > 0, err
 		}
 	}
@@ -687,7 +724,7 @@ func streamCalls() map[string]call {
 			return false, callStream(m, rpc.SnapshotRestore.Name, new(rpc.SnapshotPiece), &rpc.SnapshotRequest{Target: servertest.By(s)},
 				&rpc.SnapshotRequest{SnapshotPiece: rpc.SnapshotPiece{Data: []byte("no archive"), End: true}})
 		},
-		"View.Follow service": follow(view.Subject{Kind: view.KindService, Name: "web"}),
-		"View.Follow node":    follow(view.Subject{Kind: view.KindNode, Name: "n1"}),
+		"Subscribe service": follow(view.Subject{Kind: view.KindService, Name: "web"}),
+		"Subscribe node":    follow(view.Subject{Kind: view.KindNode, Name: "n1"}),
 	}
 }

@@ -177,7 +177,7 @@ func checkCovered(t *testing.T, rows []*row, calls map[string]func(*matrix, stri
 	for name := range rpc.All() {
 		methods[name] = false
 	}
-	for _, name := range []string{rpc.ViewSubscribe.Name, rpc.SnapshotSave.Name, rpc.SnapshotRestore.Name} {
+	for _, name := range []string{"Subscribe", rpc.SnapshotSave.Name, rpc.SnapshotRestore.Name} {
 		methods[name] = false
 	}
 	seen := map[string]bool{}

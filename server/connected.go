@@ -20,7 +20,7 @@ func (s *Server) poolConnected(ctx context.Context, in *rpc.ConnectedRequest) (*
 	if in.Faults {
 		return &rpc.ConnectedReply{Faults: s.dnsFaults(ctx)}, nil
 	}
-	return &rpc.ConnectedReply{Unnamed: int(s.unnamedSessions.Load()), Nodes: s.deps.Connected()}, nil
+	return &rpc.ConnectedReply{Nodes: s.deps.Connected()}, nil
 }
 
 func (s *Server) operatorDisconnected(ctx context.Context, in *rpc.DisconnectedRequest) (*rpc.DisconnectedReply, error) {

@@ -2,11 +2,9 @@ package server
 
 import (
 	"context"
-	"sync/atomic"
-
-	"golang.org/x/time/rate"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 	"consul.internal/mesh/authority"
 	"consul.internal/rpc"
 	"consul.internal/server/aclops"
@@ -40,9 +38,7 @@ type Server struct {
 	checkers    *checkscheduler.Scheduler
 	objectLock  backend.Lock  // held while a generic object is checked against the limits and written
 	previews    chan struct{} // limits the previews that run at once
-	// unnamedSessions counts the open gRPC sessions (subscribeByStream), which do not carry the agent's node name.
-	unnamedSessions atomic.Int64
-	streamWarning   rate.Sometimes
+	oldAgentLog logx.Throttle
 }
 
 // streamHandler serves a stream until it ends.
@@ -135,8 +131,7 @@ func (s *Server) registerHandlers() {
 	handleKeys(s)
 	handlePages(s)
 	handleCA(s)
-	s.streamWarning.Interval = streamWarningEvery
-	s.streams[rpc.ViewSubscribe.Name] = s.subscribeByStream
+	s.streams[rpc.ViewSubscribe.Name] = s.refuseOldAgent
 	s.streams[rpc.SnapshotSave.Name] = s.snapshotSave
 	s.streams[rpc.SnapshotRestore.Name] = s.snapshotRestore
 }

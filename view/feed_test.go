@@ -1,19 +1,14 @@
 package view_test
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
-	"github.com/fxamacker/cbor/v2"
 )
 
 func svc(name string) view.Subject { return view.Subject{Kind: view.KindService, Name: name} }
@@ -275,89 +270,3 @@ func TestFeedParts(t *testing.T) {
 		}
 	})
 }
-
-// pipe is a stream inside the process.
-type pipe struct {
-	in, out chan any
-	mine    chan struct{}
-	theirs  chan struct{}
-	once    *sync.Once
-}
-
-func newPipe() (a, b *pipe) {
-	x, y, p, q := make(chan any), make(chan any), make(chan struct{}), make(chan struct{})
-	return &pipe{x, y, p, q, new(sync.Once)}, &pipe{y, x, q, p, new(sync.Once)}
-}
-
-func (p *pipe) Send(v any) error {
-	select {
-	case p.out <- v:
-		return nil
-	case <-p.mine:
-	case <-p.theirs:
-	}
-	return io.ErrClosedPipe
-}
-
-func (p *pipe) Recv(into any) error {
-	select {
-	case v := <-p.in:
-		data, err := cbor.Marshal(v)
-		if err != nil {
-			return err
-		}
-		return cbor.Unmarshal(data, into)
-	case <-p.mine:
-		return io.ErrClosedPipe
-	case <-p.theirs:
-		return io.EOF
-	}
-}
-
-func (p *pipe) Close() error { p.once.Do(func() { close(p.mine) }); return nil }
-
-// pipeSession subscribes over a stream, as an agent of release 0.2.0 does.
-type pipeSession struct{ *pipe }
-
-func (s pipeSession) Send(a view.Ask) error { return s.pipe.Send(a) }
-func (s pipeSession) Ping() error           { return nil }
-func (s pipeSession) Peer() view.Peer       { return view.Peer{} }
-
-func (s pipeSession) Recv() (view.Event, error) {
-	var e view.Event
-	err := s.pipe.Recv(&e)
-	return e, err
-}
-
-func TestServe(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := newServer()
-		s.apply(1, set("a", "w", "web", ""))
-		here, there := newPipe()
-		served := make(chan error, 1)
-		go func() { served <- view.ServeStream(t.Context(), there, s.feed.Subscribe) }()
-		ses := pipeSession{here}
-		if err := ses.Send(view.Ask{Subject: svc("web")}); err != nil {
-			t.Fatal(err)
-		}
-		if g := show(collect(t, ses)); g != "service web @1.1 reset +a/w" {
-			t.Errorf("got %s", g)
-		}
-		ses.Close()
-		if err := <-served; err != nil {
-			t.Errorf("serving ended with %v", err)
-		}
-		here, there = newPipe()
-		go func() { served <- view.ServeStream(t.Context(), there, s.feed.Subscribe) }()
-		synctest.Wait()
-		s.feed.Close()
-		if err := <-served; !isUnavailable(err) {
-			t.Errorf("the end of the feed: %v", err)
-		}
-		if _, err := (pipeSession{here}).Recv(); !errors.Is(err, io.EOF) {
-			t.Errorf("the subscriber got %v", err)
-		}
-	})
-}
-
-func (pipeSession) Responsive() bool { return false }

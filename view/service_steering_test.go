@@ -30,13 +30,13 @@ func TestSteeringSurvivesLegacyForm(t *testing.T) {
 		view.EndpointsSubject("web"): {Op: changefeed.MeshSet, Mesh: &changefeed.Mesh{Service: "web", Resolver: steeredRules(),
 			Routing: &catalog.Routing{Split: []catalog.Leg{{Weight: 1}}, Nearby: true, Balance: catalog.SourceHash}}},
 	} {
-		old, sent := view.ToLegacy(subject, []changefeed.Change{c, stamped})
-		var received []view.LegacyChange
+		old, sent := view.ToStored(subject, []changefeed.Change{c, stamped})
+		var received []view.StoredChange
 		data, err := cbor.Marshal(sent)
 		if err = errors.Join(err, cbor.Unmarshal(data, &received)); err != nil {
 			t.Fatal(err)
 		}
-		_, got := view.FromLegacy(old, received)
+		_, got := view.FromStored(old, received)
 		if !reflect.DeepEqual(got[0], c) || got[1].Instance.HealthySince != 7 {
 			t.Errorf("%s: %+v with the stamp %d", subject, got[0], got[1].Instance.HealthySince)
 		}

@@ -94,7 +94,7 @@ func digestOf(s Subject, c content, t Position) digest {
 	case c.service.Rules != nil:
 		rest = append(rest, c.service.rulesChange())
 	}
-	_, saved := ToLegacy(s, rest) // hash the on-disk form, which is the same after a restart
+	_, saved := ToStored(s, rest) // hash the on-disk form, which is the same after a restart
 	b, err := json.Marshal(saved)
 	if err != nil {
 		instances = rand.Uint64() // never matches, so the name is resent in each session

@@ -80,7 +80,7 @@ const maxName = 1024
 func (s Subject) Valid() bool {
 	switch s.Kind {
 	case KindService, KindNode, KindEndpoints, KindPolicy, KindOwner, KindZone:
-		return s.Name != "" && len(s.ToLegacy().Name) <= maxName && catalog.Fold(s.Name) == s.Name && s.FromLegacy() == s
+		return s.Name != "" && len(s.ToStored().Name) <= maxName && catalog.Fold(s.Name) == s.Name && s.FromStored() == s
 	case KindAddress:
 		a, ok := parseAddr(s.Name)
 		return ok && a.String() == s.Name
@@ -101,7 +101,7 @@ func AddressSubject(a netip.Addr) Subject {
 // hash returns s's key in the name index, which is the same in every process. It is a truncated
 // SHA-256, so an attacker cannot craft a name that collides with an existing one.
 func (s Subject) hash() uint64 {
-	s = s.ToLegacy() // agents of all releases share one index
+	s = s.ToStored() // agents of all releases share one index
 	return hashOf(s.Kind, s.Name)
 }
 

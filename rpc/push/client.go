@@ -21,17 +21,16 @@ var ErrUnanswered = fault.Newf(fault.Unavailable,
 
 // Session is the agent's side of a session. It implements view.Session.
 type Session struct {
-	conn    net.Conn
-	in      *bufio.Reader
-	codec   *codec.Codec
-	version int         // of the server's protocol
-	shared  bool        // the server has accepted a shared connection
-	full    bool        // the server supports full copies; see view.Peer
-	zones   bool        // the server supports DNS zones; see view.Peer
-	pong    func() Pong // nil unless the session answers pings
-	stop    func() bool // cancels the context.AfterFunc that closes conn
-	once    sync.Once
-	wg      sync.WaitGroup // tracks the flush goroutine
+	conn   net.Conn
+	in     *bufio.Reader
+	codec  *codec.Codec
+	shared bool        // the server has accepted a shared connection
+	full   bool        // the server supports full copies; see view.Peer
+	zones  bool        // the server supports DNS zones; see view.Peer
+	pong   func() Pong // nil unless the session answers pings
+	stop   func() bool // cancels the context.AfterFunc that closes conn
+	once   sync.Once
+	wg     sync.WaitGroup // tracks the flush goroutine
 
 	mu       sync.Mutex // guards the fields below
 	out      []byte     // frames waiting to be sent
@@ -95,7 +94,10 @@ func (s *Session) handshake(h hello) error {
 	if a.Error != "" {
 		return a.err()
 	}
-	s.version, s.shared, s.full, s.zones = a.Version, a.Shared, a.Full, a.Zones
+	if a.Version < minVersion {
+		return ErrOldServer
+	}
+	s.shared, s.full, s.zones = a.Shared, a.Full, a.Zones
 	return nil
 }
 
@@ -144,12 +146,7 @@ func (s *Session) flush() {
 }
 
 // Send queues an Ask to be sent to the server.
-func (s *Session) Send(a view.Ask) error {
-	if s.version < typedVersion {
-		a.Subject = a.Subject.ToLegacy()
-	}
-	return s.send(a)
-}
+func (s *Session) Send(a view.Ask) error { return s.send(a) }
 
 // Ping asks for a heartbeat.
 func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }

@@ -20,7 +20,6 @@ type conn struct {
 	in         *bufio.Reader
 	server     *Server
 	node       string    // name of the agent, "" if unknown
-	version    int       // of the agent's protocol
 	relayed    bool      // the session is for a remote datacenter
 	expires    time.Time // of the agent's certificate; zero without one
 	subscriber view.Subscriber
@@ -41,6 +40,10 @@ func (c *conn) run() error {
 	h, err := c.readHello()
 	if err != nil {
 		return err
+	}
+	if h.Version < minVersion {
+		c.server.warnOldAgent(c.RemoteAddr())
+		return errors.Join(ErrOldAgent, c.answerHello(answerOf(ErrOldAgent)))
 	}
 	r := Request{h.Datacenter, h.Hop, h.Node, h.Limit} // unchanged, because an opRetry must name the request as the peer sent it
 	if untrusted := c.server.deps.Untrusted; untrusted != nil && untrusted(c.Conn) {
@@ -153,7 +156,7 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 		if e.Heartbeat {
 			c.timer.Reset(c.untilNextBeat(&e))
 		}
-		if buf, err = appendEvent(buf, c.server.codec, &e, c.version); err != nil {
+		if buf, err = appendEvent(buf, c.server.codec, &e); err != nil {
 			return buf, err
 		}
 		if len(buf) >= full {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/changefeed"
 	"consul.internal/rpc/codec"
 	"consul.internal/view"
 )
@@ -16,11 +17,10 @@ const (
 	maxAsk = 64 << 10
 	// lengthSize is the size of a frame's length prefix in bytes.
 	lengthSize = 4
-	// version is the protocol version, which each side sends in its first frame. Both accept any version.
+	// version is the protocol version, which each side sends in its first frame.
 	version = 2
-	// typedVersion is the first protocol version in which mesh subscriptions have a typed view.Subject. Events for older peers are
-	// converted with view.ToLegacy.
-	typedVersion = 2
+	// minVersion is the oldest protocol version that a peer may speak. It is that of release 0.3.0.
+	minVersion = 2
 )
 
 // hello is the agent's first frame.
@@ -37,7 +37,7 @@ type hello struct {
 
 // answer is the server's first frame.
 type answer struct {
-	Version int           `cbor:",omitempty"` // 0 from release 0.2.0
+	Version int           `cbor:",omitempty"`
 	Kind    string        `cbor:",omitempty"` // fault kind of Error
 	Error   string        `cbor:",omitempty"` // why the session was refused; empty if it was accepted
 	Later   time.Duration `cbor:",omitempty"` // retry delay; see view.LaterError.After
@@ -78,19 +78,19 @@ func (a answer) err() error {
 }
 
 // content is the part of an Event that is the same for all subscribers in the same
-// state. C is changefeed.Change or view.LegacyChange.
-type content[C any] struct {
-	Kind     view.Kind      `cbor:"k,omitempty"`
-	Name     string         `cbor:"n,omitempty"`
-	Reset    bool           `cbor:"r,omitempty"`
-	Changes  []C            `cbor:"c,omitempty"`
-	Added    []uint64       `cbor:"a,omitempty"`
-	Removed  []uint64       `cbor:"d,omitempty"`
-	End      string         `cbor:"e,omitempty"`
-	Refused  string         `cbor:"f,omitempty"`
-	Full     *view.Progress `cbor:"p,omitempty"`
-	Unknown  bool           `cbor:"u,omitempty"`
-	Filtered bool           `cbor:"h,omitempty"`
+// state.
+type content struct {
+	Kind     view.Kind           `cbor:"k,omitempty"`
+	Name     string              `cbor:"n,omitempty"`
+	Reset    bool                `cbor:"r,omitempty"`
+	Changes  []changefeed.Change `cbor:"c,omitempty"`
+	Added    []uint64            `cbor:"a,omitempty"`
+	Removed  []uint64            `cbor:"d,omitempty"`
+	End      string              `cbor:"e,omitempty"`
+	Refused  string              `cbor:"f,omitempty"`
+	Full     *view.Progress      `cbor:"p,omitempty"`
+	Unknown  bool                `cbor:"u,omitempty"`
+	Filtered bool                `cbor:"h,omitempty"`
 }
 
 var errFrame = fault.Newf(fault.Invalid, "the server sent a catalog update with an invalid header; the agent connects again")
@@ -186,28 +186,24 @@ func cutHead(b []byte) (h head, rest []byte, err error) {
 const maxAge = 100 * 365 * 24 * time.Hour
 
 // appendEvent appends an Event as a frame. A heartbeat has no content.
-func appendEvent(b []byte, c *codec.Codec, e *view.Event, peerVersion int) ([]byte, error) {
+func appendEvent(b []byte, c *codec.Codec, e *view.Event) ([]byte, error) {
 	return appendFrame(b, func(b []byte) ([]byte, error) {
 		b = head{e.Seq, min(e.LeaderAge, maxAge), e.Position}.append(b)
-		data, err := encodeContent(c, e, peerVersion)
+		data, err := encodeContent(c, e)
 		return append(b, data...), err
 	})
 }
 
 // encodeContent returns what follows an Event's head. The result may be shared, and must not be changed.
-func encodeContent(c *codec.Codec, e *view.Event, peerVersion int) ([]byte, error) {
-	switch {
-	case e.Heartbeat:
+func encodeContent(c *codec.Codec, e *view.Event) ([]byte, error) {
+	if e.Heartbeat {
 		return nil, nil
-	case peerVersion < typedVersion && e.Subject.Translated():
-		s, changes := view.ToLegacy(e.Subject, e.Changes)
-		return c.Encode(contentOf(e, s, changes))
 	}
-	return e.Shared.Bytes(func() ([]byte, error) { return c.Encode(contentOf(e, e.Subject, e.Changes)) })
-}
-
-func contentOf[C any](e *view.Event, s view.Subject, changes []C) content[C] {
-	return content[C]{s.Kind, s.Name, e.Reset, changes, e.Added, e.Removed, e.End, e.Refused, e.Full, e.Unknown, e.Filtered}
+	return e.Shared.Bytes(func() ([]byte, error) {
+		return c.Encode(content{
+			e.Subject.Kind, e.Subject.Name, e.Reset, e.Changes, e.Added, e.Removed, e.End, e.Refused, e.Full, e.Unknown, e.Filtered,
+		})
+	})
 }
 
 // readEvent decodes the frame of an Event.
@@ -225,11 +221,11 @@ func decodeEvent(h head, rest []byte, c *codec.Codec) (view.Event, error) {
 		e.Heartbeat = true
 		return e, nil
 	}
-	var body content[view.LegacyChange]
+	var body content
 	if err := c.Decode(rest, &body); err != nil {
 		return view.Event{}, fault.Newf(fault.Invalid, "could not decode a catalog update from the server: %w", err)
 	}
-	e.Subject, e.Changes = view.FromLegacy(view.Subject{Kind: body.Kind, Name: body.Name}, body.Changes)
+	e.Subject, e.Changes = view.Subject{Kind: body.Kind, Name: body.Name}, body.Changes
 	e.Reset, e.Added, e.Removed, e.Filtered = body.Reset, body.Added, body.Removed, body.Filtered
 	e.End, e.Refused, e.Full, e.Unknown = body.End, body.Refused, body.Full, body.Unknown
 	return e, nil

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/logx"
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
@@ -68,6 +69,8 @@ type Server struct {
 	writers writers
 	began   time.Time // common time base for the heartbeats of shared connections
 	wg      sync.WaitGroup
+
+	oldAgentLog logx.Throttle
 
 	mu          sync.Mutex
 	l           net.Listener
@@ -204,7 +207,6 @@ func (s *Server) sendAsk(to view.Subscriber, data []byte) error {
 	if err := s.codec.Decode(data, &a); err != nil {
 		return fault.Newf(fault.Invalid, "could not decode a catalog subscription of an agent: %w", err)
 	}
-	a.Subject = a.Subject.FromLegacy()
 	return to.Send(a)
 }
 
@@ -219,7 +221,7 @@ func (c *conn) readHello() (h hello, err error) {
 	if err := c.server.codec.Decode(data, &h); err != nil {
 		return h, fault.Newf(fault.Invalid, "could not decode the first message of an agent's connection for catalog updates: %w", err)
 	}
-	c.version, c.interval = h.Version, min(max(h.Heartbeat, minHeartbeat), maxHeartbeat)
+	c.interval = min(max(h.Heartbeat, minHeartbeat), maxHeartbeat)
 	return h, nil
 }
 

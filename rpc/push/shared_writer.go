@@ -181,7 +181,7 @@ func (s *served) join(p view.Position, r *round) {
 
 // begin makes e the event that the session is sending.
 func (c *sharedConn) begin(s *served, e view.Event) error {
-	content, err := encodeContent(c.server.codec, &e, c.version)
+	content, err := encodeContent(c.server.codec, &e)
 	if err == nil {
 		err = checkSize(len(content))
 	}

@@ -3,6 +3,7 @@ package push_test
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"testing"
@@ -11,9 +12,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"consul.internal/model/changefeed"
 	"consul.internal/rpc/push"
-	"consul.internal/view"
 )
 
 func writeMessage(t *testing.T, c net.Conn, v any) {
@@ -47,54 +46,42 @@ func readUntil(t *testing.T, c net.Conn, text string) []byte {
 	}
 }
 
-const legacyName = "\x00policy/billing"
-
-// TestServerSpeaksTheAgentsVersion has agents of both versions at one server, which shares the encoding of events.
-func TestServerSpeaksTheAgentsVersion(t *testing.T) {
+// TestServerRefusesOldAgent has an agent of release 0.2.0, which speaks version 1, and one of release 0.3.0.
+func TestServerRefusesOldAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDatacenter(t)
-		policy := &changefeed.Document{Policy: &changefeed.Policy{Service: "billing", DefaultIntention: "deny"}}
-		d.feed.Apply(changefeed.Batch{Index: 1, Changes: []changefeed.Change{{Op: changefeed.DocumentSet, Document: policy}}})
-		for _, version := range []int{1, 2, 1} {
-			c, subject := d.dial(), view.PolicySubject("billing")
-			if version == 1 {
-				subject = view.Subject{Kind: view.KindService, Name: legacyName}
-			}
+		for version, want := range map[int]bool{1: true, 2: false} {
+			c := d.dial()
 			writeMessage(t, c, map[string]any{"Version": version})
-			readUntil(t, c, "Version")
-			writeMessage(t, c, view.Ask{Subject: subject})
-			frame := readUntil(t, c, "deny")
-			if bytes.Contains(frame, []byte(legacyName)) != (version == 1) || bytes.Contains(frame, []byte("Document")) != (version == 2) {
-				t.Errorf("version %d gets %q", version, frame)
+			answer := readUntil(t, c, "Version")
+			if got := bytes.Contains(answer, []byte("upgrade the agent")); got != want {
+				t.Errorf("the answer to version %d is %q; advice to upgrade: got %t, want %t", version, answer, got, want)
 			}
 			c.Close()
 		}
 	})
 }
 
-func TestAgentSpeaksTheServersVersion(t *testing.T) {
+// TestAgentRefusesOldServer has a server of release 0.2.0, which sends no version, and one of release 0.3.0.
+func TestAgentRefusesOldServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, err := push.NewClient()
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, answer := range []map[string]int{{}, {"Version": 2}} {
+		for version, want := range map[int]error{0: push.ErrOldServer, 2: nil} {
 			near, far := net.Pipe()
 			go func() {
 				readUntil(t, far, "Version")
-				writeMessage(t, far, answer)
+				writeMessage(t, far, map[string]int{"Version": version})
 			}()
 			s, err := client.Open(t.Context(), near, push.Request{}, time.Second)
+			if !errors.Is(err, want) {
+				t.Errorf("Open at a server of version %d returned %v, want %v", version, err, want)
+			}
 			if err == nil {
-				err = s.Send(view.Ask{Subject: view.PolicySubject("billing")})
+				s.Close()
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			if ask := readUntil(t, far, "billing"); bytes.Contains(ask, []byte(legacyName)) != (len(answer) == 0) {
-				t.Errorf("a server that answers %v gets %q", answer, ask)
-			}
-			s.Close()
 		}
 	})
 }

@@ -34,26 +34,26 @@ type body struct {
 	Position   view.Position       `cbor:"t"`
 	Changed    uint64              `cbor:"x,omitempty"`
 	Learned    int64               `cbor:"l,omitempty"` // Unix nanoseconds
-	Changes    []view.LegacyChange `cbor:"c,omitempty"`
+	Changes    []view.StoredChange `cbor:"c,omitempty"`
 }
 
 func (b *body) subject() view.Subject { return view.Subject{Kind: b.Kind, Name: b.Name} }
 
-func (b *body) key() key { return key{b.Datacenter, b.subject().FromLegacy()} }
+func (b *body) key() key { return key{b.Datacenter, b.subject().FromStored()} }
 
 func (b *body) record() *view.Record {
 	r := &view.Record{Datacenter: b.Datacenter, Position: b.Position, Changed: b.Changed, Learned: time.Unix(0, b.Learned)}
-	r.Subject, r.Changes = view.FromLegacy(b.subject(), b.Changes)
+	r.Subject, r.Changes = view.FromStored(b.subject(), b.Changes)
 	return r
 }
 
 // bodyOf returns the on-disk form of r, or a tombstone for k if r is nil.
 func bodyOf(k key, r *view.Record) *body {
-	s := k.subject.ToLegacy()
+	s := k.subject.ToStored()
 	b := &body{Datacenter: k.datacenter, Kind: s.Kind, Name: s.Name, Gone: r == nil}
 	if r != nil {
 		b.Position, b.Changed, b.Learned = r.Position, r.Changed, r.Learned.UnixNano()
-		_, b.Changes = view.ToLegacy(k.subject, r.Changes)
+		_, b.Changes = view.ToStored(k.subject, r.Changes)
 	}
 	return b
 }

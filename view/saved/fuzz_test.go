@@ -22,7 +22,7 @@ func FuzzFile(f *testing.F) {
 		bodyOf(k, &web), bodyOf(k, nil),
 		{
 			Datacenter: "dc1", Kind: view.KindNode, Name: "n",
-			Changes: []view.LegacyChange{{Change: changefeed.Change{Op: changefeed.NodeSet, Node: &catalog.Node{Name: "N"}}}},
+			Changes: []view.StoredChange{{Change: changefeed.Change{Op: changefeed.NodeSet, Node: &catalog.Node{Name: "N"}}}},
 		},
 	} {
 		one, err := c.encode(nil, b)

@@ -45,7 +45,7 @@ func recode[T any](t *testing.T, v any) (out T) {
 	return out
 }
 
-func TestLegacyForm(t *testing.T) {
+func TestStoredForm(t *testing.T) {
 	const (
 		resolverSet, resolverGone = 5, 6
 		entry                     = `{"Sources":[{"Name":"web","Action":"deny","Precedence":9,"Type":"consul"}],` +
@@ -98,14 +98,14 @@ func TestLegacyForm(t *testing.T) {
 		{Subject{KindOwner, "240.0.0.1"}, owner(changefeed.DocumentGone, ""), resolverGone, releasedResolver{Service: "\x00owner/240.0.0.1"}},
 	} {
 		oldSubject, old, typed := Subject{1, tt.old.Service}, []releasedChange{{Op: tt.op, Resolver: &tt.old}}, []changefeed.Change{tt.change}
-		s, changes := ToLegacy(tt.subject, typed)
+		s, changes := ToStored(tt.subject, typed)
 		if got := recode[[]releasedChange](t, changes); s != oldSubject || !reflect.DeepEqual(got, old) {
-			t.Errorf("release 0.2.0 gets %s as %q with %+v %+v", tt.subject, s, got[0], got[0].Resolver.Mesh)
+			t.Errorf("ToStored writes %s as %q with %+v %+v", tt.subject, s, got[0], got[0].Resolver.Mesh)
 		}
-		if s, got := FromLegacy(oldSubject, recode[[]LegacyChange](t, old)); s != tt.subject || !reflect.DeepEqual(got, typed) {
+		if s, got := FromStored(oldSubject, recode[[]StoredChange](t, old)); s != tt.subject || !reflect.DeepEqual(got, typed) {
 			t.Errorf("%s of release 0.2.0 is read as %q with %+v", tt.subject, s, got)
 		}
-		if s, got := FromLegacy(tt.subject, recode[[]LegacyChange](t, typed)); s != tt.subject || !belongs(got[0], s) || got[0].Op != tt.change.Op {
+		if s, got := FromStored(tt.subject, recode[[]StoredChange](t, typed)); s != tt.subject || !belongs(got[0], s) || got[0].Op != tt.change.Op {
 			t.Errorf("%s in the current form is read as %q with %+v", tt.subject, s, got)
 		}
 		if sum := sha256.Sum256([]byte("\x01" + tt.old.Service)); tt.subject.hash() != binary.BigEndian.Uint64(sum[:]) {
@@ -117,10 +117,10 @@ func TestLegacyForm(t *testing.T) {
 	}
 }
 
-func TestUnreadableLegacyPolicyFailsClosed(t *testing.T) {
-	for _, mesh := range []*legacyMesh{nil, {}, {Entries: `[{"Kind":"service-intentions","Name":"db","Unknown":1}]`}} {
-		old := LegacyChange{changefeed.Change{Op: changefeed.ResolverSet}, &legacyResolver{Mesh: mesh}}
-		if _, got := FromLegacy(PolicySubject("db").ToLegacy(), []LegacyChange{old}); got[0].Op != changefeed.DocumentGone {
+func TestUnreadableStoredPolicyFailsClosed(t *testing.T) {
+	for _, mesh := range []*storedMesh{nil, {}, {Entries: `[{"Kind":"service-intentions","Name":"db","Unknown":1}]`}} {
+		old := StoredChange{changefeed.Change{Op: changefeed.ResolverSet}, &storedResolver{Mesh: mesh}}
+		if _, got := FromStored(PolicySubject("db").ToStored(), []StoredChange{old}); got[0].Op != changefeed.DocumentGone {
 			t.Errorf("%+v is read as %+v", mesh, got[0].Document.Policy)
 		}
 	}
