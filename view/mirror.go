@@ -243,8 +243,8 @@ type entry struct {
 
 // NewMirror returns an empty Mirror. Call Open to connect it.
 func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
-	if cfg.Datacenter == "" || cfg.Wait <= 0 || cfg.Heartbeat <= 0 || cfg.StaleAfter <= 0 ||
-		cfg.Idle <= 0 || cfg.Pending <= 0 || cfg.RetryMax <= 0 || cfg.Connect <= 0 {
+	shortest := min(cfg.Wait, cfg.Heartbeat, cfg.StaleAfter, cfg.Idle, cfg.RetryMax, cfg.Connect)
+	if cfg.Datacenter == "" || shortest <= 0 || cfg.Pending <= 0 {
 		return nil, fault.Newf(fault.Invalid, "bug: view.Mirror needs a datacenter and positive limits: %+v", cfg)
 	}
 	if deps.Source == nil || deps.Budget == nil || deps.Logger == nil {
@@ -494,6 +494,13 @@ func (e *entry) touch(now time.Time) {
 	if s := now.Unix(); e.used.Load() != s {
 		e.used.Store(s)
 	}
+}
+
+// idleSince reports whether e has an answer that nobody holds, waits for, or has used since limit, in Unix seconds. The caller holds
+// the mirror's mu.
+func (e *entry) idleSince(limit int64) bool {
+	inUse := e.waiters != 0 || e.pins != 0
+	return !inUse && e.value.Load() != nil && e.used.Load() < limit
 }
 
 // stateAt reports how fresh v is, given the result of time.Now.

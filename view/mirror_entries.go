@@ -406,7 +406,7 @@ func (m *Mirror) replaceable(now time.Time) func(*entry) bool {
 	// The DNS fast path records use only once per Idle/touchesPerIdle, so allow twice that.
 	limit := now.Add(-2 * m.cfg.Idle / touchesPerIdle).Unix()
 	return func(e *entry) bool {
-		return e.mirror == m && e.used.Load() < limit && e.waiters == 0 && e.pins == 0 && e.value.Load() != nil
+		return e.mirror == m && e.idleSince(limit)
 	}
 }
 

@@ -135,9 +135,13 @@ func (m *Mirror) Cluster() string {
 func (m *Mirror) AwaitsRestore(cluster string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	session := m.upstream.session.Load()
-	unknown := session == nil || session.beat.Load() == nil
-	return cluster != "" && (unknown || (cluster != m.restore.position.Cluster && m.restore.isOpen() && !m.restore.isRepeated()))
+	if cluster == "" {
+		return false
+	}
+	if session := m.upstream.session.Load(); session == nil || session.beat.Load() == nil {
+		return true
+	}
+	return cluster != m.restore.position.Cluster && m.restore.isOpen() && !m.restore.isRepeated()
 }
 
 // keep answers the lookups waiting on e with e's stale value from a former cluster. The caller holds m.mu.

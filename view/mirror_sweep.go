@@ -50,7 +50,7 @@ func (m *Mirror) sweepPending(now time.Time) {
 func (m *Mirror) sweepIdle(now time.Time) {
 	limit := now.Add(-m.cfg.Idle).Unix()
 	for _, e := range m.entries {
-		if e.subscribed.Load() && e.waiters == 0 && e.pins == 0 && e.value.Load() != nil && e.used.Load() < limit {
+		if e.subscribed.Load() && e.idleSince(limit) {
 			m.unsubscribe(e)
 			if !e.charged { // the value came from the full copy, which still has it
 				m.remove(e, nil)

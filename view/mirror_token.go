@@ -92,7 +92,9 @@ const tokenRetry = 5 * time.Second
 // has become valid, even if there are no lookups. mu is held.
 func (m *Mirror) retryToken() {
 	x := &m.index
-	if (x.refused || m.upstream.isNarrow()) && m.cfg.MayShare != nil && x.entry.seq == 0 && time.Since(x.refusedAt) >= tokenRetry {
+	lacksRights := x.refused || m.upstream.isNarrow()
+	due := x.entry.seq == 0 && time.Since(x.refusedAt) >= tokenRetry
+	if lacksRights && m.cfg.MayShare != nil && due {
 		m.upstream.resubscribe(x.entry)
 	}
 }

@@ -76,7 +76,9 @@ func (m *Mirror) WaitIndex(ctx context.Context, index uint64) error {
 // while a probe is outstanding, or until the session's first heartbeat has supplied the epoch.
 func (r *reach) ask(u *upstream) {
 	session := u.session.Load()
-	if r.waiters == 0 || r.wanted <= r.reached || r.entry.subscribed.Load() || session == nil || session.beat.Load() == nil {
+	needed := r.waiters != 0 && r.wanted > r.reached
+	epochKnown := session != nil && session.beat.Load() != nil
+	if !needed || !epochKnown || r.entry.subscribed.Load() {
 		return
 	}
 	r.asked, r.entry.seq = r.wanted, 0
