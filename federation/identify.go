@@ -24,14 +24,14 @@ func (r *Router) Identify(ctx context.Context, sv Server, listed bool) (clusterI
 }
 
 // Unlisted returns a Caller for a server that was not passed to SetServers. Each call dials a new connection.
-func (r *Router) Unlisted(sv Server) rpc.Caller { return unlisted{r, sv} }
+func (r *Router) Unlisted(sv Server) rpc.Caller { return unlistedCaller{r, sv} }
 
-type unlisted struct {
+type unlistedCaller struct {
 	r  *Router
 	sv Server
 }
 
-func (u unlisted) Call(ctx context.Context, method string, in, out any) error {
+func (u unlistedCaller) Call(ctx context.Context, method string, in, out any) error {
 	conn, err := remote.NewConn(remote.ConnConfig{
 		Addr: u.sv.Addr, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return u.r.deps.Dial(ctx, u.sv) },
 	})

@@ -11,5 +11,5 @@ func (b *Budget) Used() (subscriptions, names, bytes int) {
 
 // Session is like Subscribe, but its session has a blocking Recv.
 func (r *Relay) Session(ctx context.Context, limit *Detour) (Session, error) {
-	return sessionOf(newPolled(ctx, r.cfg.Heartbeat, func(wake func()) (Subscriber, error) { return r.Subscribe(ctx, limit, wake) }))
+	return sessionOf(newPollSession(ctx, r.cfg.Heartbeat, func(wake func()) (Subscriber, error) { return r.Subscribe(ctx, limit, wake) }))
 }

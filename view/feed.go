@@ -107,7 +107,7 @@ func (f *Feed) Apply(b changefeed.Batch) {
 	}
 	cluster, epoch := f.deps.Origin()
 	whole := b.Reset || cluster != f.life.Cluster || epoch != f.life.Epoch
-	var t *touched
+	var t *batchSubjects
 	if !whole {
 		t = f.touch(b)
 	}
@@ -172,16 +172,16 @@ func (f *Feed) announce() {
 	}
 }
 
-// touched collects the subjects that a batch changes.
-type touched struct {
+// batchSubjects collects the subjects that a batch changes.
+type batchSubjects struct {
 	present map[Subject]bool // whether each subject existed before the batch
 	members []member         // changed instances and rules; may contain duplicates
 }
 
 // touch returns the names that a batch will change, including former names of
 // instances.
-func (f *Feed) touch(b changefeed.Batch) *touched {
-	t := &touched{present: make(map[Subject]bool, len(b.Changes))}
+func (f *Feed) touch(b changefeed.Batch) *batchSubjects {
+	t := &batchSubjects{present: make(map[Subject]bool, len(b.Changes))}
 	for _, c := range b.Changes {
 		if !validChange(c) {
 			continue
@@ -208,12 +208,12 @@ func (f *Feed) touch(b changefeed.Batch) *touched {
 	return t
 }
 
-func (f *Feed) touchRules(t *touched, s Subject) {
+func (f *Feed) touchRules(t *batchSubjects, s Subject) {
 	f.note(t, s)
 	t.members = append(t.members, member{service: s})
 }
 
-func (f *Feed) touchNode(t *touched, c changefeed.Change) {
+func (f *Feed) touchNode(t *batchSubjects, c changefeed.Change) {
 	name := catalog.Fold(c.Node.Name)
 	f.note(t, Subject{KindNode, name})
 	if old := f.dir.Node(name); old != nil {
@@ -228,7 +228,7 @@ func (f *Feed) touchNode(t *touched, c changefeed.Change) {
 	}
 }
 
-func (f *Feed) touchInstance(t *touched, i *catalog.Instance) {
+func (f *Feed) touchInstance(t *batchSubjects, i *catalog.Instance) {
 	s := Subject{KindService, catalog.Fold(i.Service.Name)}
 	f.note(t, s)
 	if m := (member{s, instanceKey(i)}); !slices.Contains(t.members[max(0, len(t.members)-1):], m) {
@@ -242,13 +242,13 @@ func (f *Feed) touchInstance(t *touched, i *catalog.Instance) {
 	f.noteAddr(t, i.Service.Address)
 }
 
-func (f *Feed) noteAddr(t *touched, s string) {
+func (f *Feed) noteAddr(t *batchSubjects, s string) {
 	if a, ok := parseAddr(s); ok {
 		f.note(t, AddressSubject(a))
 	}
 }
 
-func (f *Feed) note(t *touched, s Subject) {
+func (f *Feed) note(t *batchSubjects, s Subject) {
 	if _, known := t.present[s]; !known {
 		t.present[s] = f.present(s)
 	}
@@ -269,7 +269,7 @@ func (f *Feed) present(s Subject) bool {
 }
 
 // recount updates the name index after a batch.
-func (f *Feed) recount(t *touched) (added, removed []uint64) {
+func (f *Feed) recount(t *batchSubjects) (added, removed []uint64) {
 	var gone []uint64
 	for s, was := range t.present {
 		is := f.present(s)
@@ -347,7 +347,7 @@ func (f *Feed) everyName() []uint64 {
 // Session opens a session with a blocking Recv. The session ends when ctx is done or when it or
 // the Feed is closed.
 func (f *Feed) Session(ctx context.Context) (Session, error) {
-	return sessionOf(newPolled(ctx, f.cfg.Heartbeat, func(wake func()) (Subscriber, error) { return f.Subscribe(ctx, wake) }))
+	return sessionOf(newPollSession(ctx, f.cfg.Heartbeat, func(wake func()) (Subscriber, error) { return f.Subscribe(ctx, wake) }))
 }
 
 // Subscribe opens a non-blocking session for a transport to drive. The wake callback signals that

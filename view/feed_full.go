@@ -88,7 +88,7 @@ func (f *Filter) content(c content) content {
 
 // beforeBatch returns the current content of the names that a batch is about to change. It returns nil if there are no full-copy
 // subscribers.
-func (f *Feed) beforeBatch(t *touched) map[Subject]*content {
+func (f *Feed) beforeBatch(t *batchSubjects) map[Subject]*content {
 	if t == nil || len(f.subscriptions[fullSubject()]) == 0 {
 		return nil
 	}

@@ -5,13 +5,13 @@ import "slices"
 // marker tracks the fan-out of changes to subscribers. Subjects with many subscribers are handled
 // by a background goroutine, so that they do not delay the commit.
 type marker struct {
-	now     *marking  // fan-out in progress, or nil
-	next    []marking // queued fan-outs, oldest first
+	now     *fanOut  // fan-out in progress, or nil
+	next    []fanOut // queued fan-outs, oldest first
 	running bool
 	done    Position // position up to which all subscribers have been notified
 }
 
-type marking struct {
+type fanOut struct {
 	subject Subject
 	index   uint64 // index of the batch that changed the subject
 }
@@ -20,7 +20,7 @@ type marking struct {
 const markStep = 256
 
 // oldest returns the oldest change whose fan-out is unfinished, or nil.
-func (m *marker) oldest() *marking {
+func (m *marker) oldest() *fanOut {
 	if m.now == nil && len(m.next) > 0 {
 		return &m.next[0]
 	}
@@ -35,10 +35,10 @@ func (f *Feed) markChanged(subject Subject) {
 		}
 		return
 	}
-	if slices.ContainsFunc(f.marker.next, func(s marking) bool { return s.subject == subject }) {
+	if slices.ContainsFunc(f.marker.next, func(s fanOut) bool { return s.subject == subject }) {
 		return
 	}
-	f.marker.next = append(f.marker.next, marking{subject, f.life.Index})
+	f.marker.next = append(f.marker.next, fanOut{subject, f.life.Index})
 	if !f.marker.running && !f.closed {
 		f.marker.running = true
 		f.wg.Go(f.runMarker)

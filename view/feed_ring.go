@@ -51,7 +51,7 @@ func (r *ring) reset(index uint64, names iter.Seq[uint64]) {
 	}
 }
 
-func (r *ring) push(index uint64, t *touched, added, removed []uint64, cfg FeedConfig) {
+func (r *ring) push(index uint64, t *batchSubjects, added, removed []uint64, cfg FeedConfig) {
 	e := ringEntry{index: index, members: slices.Clip(t.members), added: added, removed: removed}
 	r.entries = append(r.entries, e)
 	r.bytes += e.bytes()

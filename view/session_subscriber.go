@@ -24,8 +24,8 @@ type Subscriber interface {
 	Close() error
 }
 
-// polled adapts a Subscriber to the Session interface by adding a blocking Recv.
-type polled struct {
+// pollSession adapts a Subscriber to the Session interface by adding a blocking Recv.
+type pollSession struct {
 	Subscriber
 	ctx      context.Context
 	woken    chan struct{} // signaled by the wake callback; capacity 1
@@ -33,10 +33,10 @@ type polled struct {
 	nextBeat time.Time
 }
 
-// newPolled opens a Subscriber and wraps it in a Session that emits heartbeats at the given
+// newPollSession opens a Subscriber and wraps it in a Session that emits heartbeats at the given
 // interval.
-func newPolled(ctx context.Context, every time.Duration, open func(wake func()) (Subscriber, error)) (*polled, error) {
-	p := &polled{ctx: ctx, woken: make(chan struct{}, 1), interval: every, nextBeat: time.Now()}
+func newPollSession(ctx context.Context, every time.Duration, open func(wake func()) (Subscriber, error)) (*pollSession, error) {
+	p := &pollSession{ctx: ctx, woken: make(chan struct{}, 1), interval: every, nextBeat: time.Now()}
 	s, err := open(func() {
 		notify.Signal(p.woken)
 	})
@@ -48,7 +48,7 @@ func newPolled(ctx context.Context, every time.Duration, open func(wake func()) 
 }
 
 // Recv waits for the next event.
-func (p *polled) Recv() (Event, error) {
+func (p *pollSession) Recv() (Event, error) {
 	var timer *time.Timer
 	for {
 		now := time.Now()
@@ -79,15 +79,15 @@ func (p *polled) Recv() (Event, error) {
 }
 
 // Ping does nothing, because a session inside the process cannot be cut off.
-func (p *polled) Ping() error { return nil }
+func (p *pollSession) Ping() error { return nil }
 
-func (p *polled) Peer() Peer { return Peer{Full: true, Zones: true} }
+func (p *pollSession) Peer() Peer { return Peer{Full: true, Zones: true} }
 
 // Responsive reports false, because there is no connection.
-func (p *polled) Responsive() bool { return false }
+func (p *pollSession) Responsive() bool { return false }
 
 // sessionOf converts p to a Session, avoiding a typed nil when err is non-nil.
-func sessionOf(p *polled, err error) (Session, error) {
+func sessionOf(p *pollSession, err error) (Session, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -101,7 +101,7 @@ func TestExplain(t *testing.T) {
 			}
 			continue
 		}
-		if e, ok := v.(judged); err != nil || !ok || e.Name != tt.name || e.Type != tt.qtype {
+		if e, ok := v.(explainReply); err != nil || !ok || e.Name != tt.name || e.Type != tt.qtype {
 			t.Errorf("%+v: %+v, %v", tt, v, err)
 		}
 	}

@@ -49,14 +49,14 @@ func (d *Verdict) say(format string, args ...any) {
 	d.Lines = append(d.Lines, fmt.Sprintf(format, args...))
 }
 
-// judged is the response body of the explain endpoint.
-type judged struct {
+// explainReply is the reply of the endpoint.
+type explainReply struct {
 	*dnsserver.Explanation
 	Verdict Verdict
 }
 
-func withVerdict(r *http.Request, b *edge.Base, e *dnsserver.Explanation) judged {
-	return judged{e, Diagnose(r, b, e, cmp.Or(edge.Target(r).Datacenter, b.Settings().Datacenter))}
+func withVerdict(r *http.Request, b *edge.Base, e *dnsserver.Explanation) explainReply {
+	return explainReply{e, Diagnose(r, b, e, cmp.Or(edge.Target(r).Datacenter, b.Settings().Datacenter))}
 }
 
 // inquiry holds the state for the catalog reads of one verdict. The reads use the request's token.

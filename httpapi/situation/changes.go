@@ -8,9 +8,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// recentChanges returns the changes of the last hour, the newest first. It reads the lasting history, which carries the leader's
-// timestamps.
-func (r *reading) recentChanges(ctx context.Context, kind history.Kind, search string) []history.Entry {
+// recentChanges returns the changes of the last hour, the newest first. It reads the lasting history, which has the leader's times.
+func (r *reportBuilder) recentChanges(ctx context.Context, kind history.Kind, search string) []history.Entry {
 	in := &rpc.RevisionListRequest{ReadOptions: r.stale(), Since: time.Hour, Kind: kind, Search: search}
 	in.ForSecondary = true // lists the server's own copies, and so never waits for the primary
 	out, err := rpc.Call(ctx, r.Caller, rpc.RevisionList, in)
@@ -20,9 +19,8 @@ func (r *reading) recentChanges(ctx context.Context, kind history.Kind, search s
 	return out.Entries
 }
 
-// noteDeletedZones mentions the DNS zones that were deleted within the last hour, because no failing check would reveal that
-// their names are gone.
-func (r *reading) noteDeletedZones(ctx context.Context) {
+// noteDeletedZones mentions the DNS zones that were deleted within the last hour, because no check fails for their names.
+func (r *reportBuilder) noteDeletedZones(ctx context.Context) {
 	var deleted []string
 	seen := map[string]bool{}
 	for _, c := range r.recentChanges(ctx, history.Zone, "") {

@@ -42,36 +42,36 @@ type Component struct {
 	topic     string
 	title     string // the headline for a fault
 	everyName bool   // a fault also concerns a report on one name
-	read      func(*reading, context.Context) (condition.Reporter, error)
+	read      func(*reportBuilder, context.Context) (condition.Reporter, error)
 }
 
 // Components lists all components that report conditions.
 func Components() []Component {
 	return []Component{
-		{Source: AnyServer, topic: "drains", What: "the drains", read: (*reading).drains,
+		{Source: AnyServer, topic: "drains", What: "the drains", read: (*reportBuilder).drains,
 			Path: "/v1/drains", New: func() condition.Reporter { return new(condition.Each[*catalog.Drain]) }},
-		{Source: Agent, topic: "configuration", What: "the files", title: "This agent differs from its files", read: (*reading).configuration,
+		{Source: Agent, topic: "configuration", What: "the files", title: "This agent differs from its files", read: (*reportBuilder).configuration,
 			Path: "/v1/agent/configuration", New: func() condition.Reporter { return new(condition.Configuration) }, everyName: true},
-		{Source: Agent, topic: "names", What: "the full copies", read: (*reading).fullCopies,
+		{Source: Agent, topic: "names", What: "the full copies", read: (*reportBuilder).fullCopies,
 			Path: "/v1/agent/full-copies", New: func() condition.Reporter { return new(datacenters.FullCopies) }},
-		{Source: Agent, topic: "sources", What: "the sources", title: "A source of services fails", read: (*reading).sources,
+		{Source: Agent, topic: "sources", What: "the sources", title: "A source of services fails", read: (*reportBuilder).sources,
 			Path: "/v1/agent/sources", New: func() condition.Reporter { return new(condition.Each[sources.Source]) }},
-		{Source: Leader, topic: "agents", What: "the agents", title: "Some agents fail", read: (*reading).agents,
+		{Source: Leader, topic: "agents", What: "the agents", title: "Some agents fail", read: (*reportBuilder).agents,
 			Path: "/v1/operator/disconnected-agents", New: func() condition.Reporter { return new(rpc.DisconnectedReply) }, everyName: true},
-		{Source: Leader, topic: "external", What: "the external checks", read: (*reading).external,
+		{Source: Leader, topic: "external", What: "the external checks", read: (*reportBuilder).external,
 			Path: "/v1/operator/external-checks", New: func() condition.Reporter { return new(rpc.ExternalStatusReply) }},
-		{Source: Machine, topic: "dns", What: "DNS", title: "This agent has no current answers", read: (*reading).answers, everyName: true},
-		{Source: Machine, topic: "enrolment", What: "the enrolment", title: "The enrolment has a fault", read: (*reading).enrolment},
-		{Source: Agent, topic: "tokens", What: "the agent's tokens", title: "A token of this agent is refused", read: (*reading).tokens},
-		{Source: Agent, topic: "upstreams", What: "the upstreams", title: deadUpstream, read: (*reading).upstreams},
-		{Source: AnyServer, topic: "zones", What: "the DNS zones", title: "A secondary zone is not current", read: (*reading).zones},
-		{Source: Leader, topic: "zones", What: "the agents' DNS zones", title: "Some agents ignore a DNS zone", read: (*reading).unanswered},
-		{Source: AnyServer, topic: TopicWAN, What: "the federation", title: "The federation has a problem", read: (*reading).federation},
+		{Source: Machine, topic: "dns", What: "DNS", title: "This agent has no current answers", read: (*reportBuilder).answers, everyName: true},
+		{Source: Machine, topic: "enrolment", What: "the enrolment", title: "The enrolment has a fault", read: (*reportBuilder).enrolment},
+		{Source: Agent, topic: "tokens", What: "the agent's tokens", title: "A token of this agent is refused", read: (*reportBuilder).tokens},
+		{Source: Agent, topic: "upstreams", What: "the upstreams", title: deadUpstream, read: (*reportBuilder).upstreams},
+		{Source: AnyServer, topic: "zones", What: "the DNS zones", title: "A secondary zone is not current", read: (*reportBuilder).zones},
+		{Source: Leader, topic: "zones", What: "the agents' DNS zones", title: "Some agents ignore a DNS zone", read: (*reportBuilder).unanswered},
+		{Source: AnyServer, topic: TopicWAN, What: "the federation", title: "The federation has a problem", read: (*reportBuilder).federation},
 	}
 }
 
-// mayAsk reports whether a source can be queried. If it cannot, another finding already reports the missing permission or server.
-func (r *reading) mayAsk(s Source) bool {
+// mayAsk reports whether a source can be asked. If not, another finding already names the missing right or server.
+func (r *reportBuilder) mayAsk(s Source) bool {
 	if s == Machine || s == Agent {
 		return r.local && ((s == Machine && r.loopback) || r.reads(acl.Agent, r.Settings().NodeName))
 	}
@@ -79,7 +79,7 @@ func (r *reading) mayAsk(s Source) bool {
 	return r.reads(acl.Operator, "") && !r.foreign && (servers.Leader || (s == AnyServer && servers.Reached))
 }
 
-func (r *reading) readComponent(ctx context.Context, c Component) {
+func (r *reportBuilder) readComponent(ctx context.Context, c Component) {
 	if !r.mayAsk(c.Source) {
 		return
 	}
@@ -99,7 +99,7 @@ func (r *reading) readComponent(ctx context.Context, c Component) {
 	}
 }
 
-func (r *reading) drains(ctx context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) drains(ctx context.Context) (condition.Reporter, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: r.stale()})
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (r *reading) drains(ctx context.Context) (condition.Reporter, error) {
 	return condition.Each[*catalog.Drain](out.Drains), nil
 }
 
-func (r *reading) configuration(context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) configuration(context.Context) (condition.Reporter, error) {
 	if r.Configuration == nil {
 		return condition.List{}, nil
 	}
@@ -115,15 +115,15 @@ func (r *reading) configuration(context.Context) (condition.Reporter, error) {
 	return &status, nil
 }
 
-func (r *reading) fullCopies(context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) fullCopies(context.Context) (condition.Reporter, error) {
 	return datacenters.FullCopies(r.FullCopies()), nil
 }
 
-func (r *reading) sources(context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) sources(context.Context) (condition.Reporter, error) {
 	return condition.Each[sources.Source](r.Sources()), nil
 }
 
-func (r *reading) agents(ctx context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) agents(ctx context.Context) (condition.Reporter, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.OperatorDisconnected, &rpc.DisconnectedRequest{Target: r.target})
 	if err != nil {
 		return nil, err
@@ -140,13 +140,12 @@ func (r *reading) agents(ctx context.Context) (condition.Reporter, error) {
 	return out, nil
 }
 
-func (r *reading) external(ctx context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) external(ctx context.Context) (condition.Reporter, error) {
 	return rpc.Call(ctx, r.Caller, rpc.ExternalStatus, &rpc.ExternalStatusRequest{Target: r.target})
 }
 
-// answers returns the conditions of the agent's answers. It omits stale answers while there is no leader, because the finding
-// about the leader covers them.
-func (r *reading) answers(ctx context.Context) (condition.Reporter, error) {
+// answers leaves out stale answers while there is no leader, because that finding says so.
+func (r *reportBuilder) answers(ctx context.Context) (condition.Reporter, error) {
 	var l condition.List
 	if r.DNS == nil {
 		return l, nil
@@ -161,9 +160,8 @@ func (r *reading) answers(ctx context.Context) (condition.Reporter, error) {
 	return l, nil
 }
 
-// enrolment returns the enrolment conditions, or only the faults if the token lacks agent:read. A revoked machine has no valid
-// token, but must still be able to find out why.
-func (r *reading) enrolment(context.Context) (condition.Reporter, error) {
+// enrolment shows only faults without agent:read. A revoked machine has no valid token, and must still learn why.
+func (r *reportBuilder) enrolment(context.Context) (condition.Reporter, error) {
 	if r.Enrolment == nil {
 		return condition.List{}, nil
 	}
@@ -174,14 +172,14 @@ func (r *reading) enrolment(context.Context) (condition.Reporter, error) {
 	return &status, nil
 }
 
-func (r *reading) tokens(ctx context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) tokens(ctx context.Context) (condition.Reporter, error) {
 	if r.Tokens == nil || !r.report.Servers.Leader {
 		return condition.List{}, nil
 	}
 	return r.Tokens(ctx)
 }
 
-func (r *reading) upstreams(ctx context.Context) (_ condition.Reporter, err error) {
+func (r *reportBuilder) upstreams(ctx context.Context) (_ condition.Reporter, err error) {
 	if r.DNS == nil {
 		return condition.List{}, nil
 	}
@@ -192,7 +190,7 @@ func (r *reading) upstreams(ctx context.Context) (_ condition.Reporter, err erro
 	return recurse.Statuses(dns.ReadableUpstreams(all, r.reads)), err
 }
 
-func (r *reading) zones(ctx context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) zones(ctx context.Context) (condition.Reporter, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: r.stale(), KnowsTypes: true})
 	if err != nil {
 		return nil, err
@@ -204,8 +202,8 @@ func (r *reading) zones(ctx context.Context) (condition.Reporter, error) {
 	return l, nil
 }
 
-// unanswered reports the agents of this datacenter that ignore a DNS zone. Unresponsive servers are reported by other findings.
-func (r *reading) unanswered(ctx context.Context) (condition.Reporter, error) {
+// unanswered reports the agents of this datacenter that ignore a DNS zone. Other findings name the servers that do not answer.
+func (r *reportBuilder) unanswered(ctx context.Context) (condition.Reporter, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.ZoneUnanswered, &rpc.UnansweredRequest{Target: r.target})
 	if err != nil {
 		return nil, err
@@ -215,7 +213,7 @@ func (r *reading) unanswered(ctx context.Context) (condition.Reporter, error) {
 }
 
 // federation returns only the problems, because readLeader reports the states of the datacenters.
-func (r *reading) federation(ctx context.Context) (condition.Reporter, error) {
+func (r *reportBuilder) federation(ctx context.Context) (condition.Reporter, error) {
 	in := &rpc.FederationOverviewRequest{Target: r.target, Local: !r.report.Servers.Leader}
 	out, err := rpc.Call(ctx, r.Caller, rpc.FederationOverview, in)
 	if err != nil {

@@ -19,7 +19,7 @@ const lookBack = `"consul history" shows what has changed, and "consul undo ID" 
 
 // readDefaults checks the traffic policy "*", which can leave many names without answers while all checks pass. It runs last,
 // because the effect of MaxStale depends on the other findings.
-func (r *reading) readDefaults(ctx context.Context) {
+func (r *reportBuilder) readDefaults(ctx context.Context) {
 	if !r.report.Servers.Reached || r.foreign || !r.reads(acl.Operator, "") {
 		return
 	}
@@ -48,13 +48,13 @@ func (r *reading) readDefaults(ctx context.Context) {
 	r.noteDeletedZones(ctx)
 }
 
-func (r *reading) aboutDefaults(state State, text string) {
+func (r *reportBuilder) aboutDefaults(state State, text string) {
 	r.add(Finding{State: state, Topic: TopicPolicy, Title: "The traffic policy * leaves names without answers",
 		Text: "traffic-policy * " + text, Next: lookBack})
 }
 
 // checkFailover finds the failover targets that do not exist.
-func (r *reading) checkFailover(ctx context.Context, targets []string, everywhere bool) {
+func (r *reportBuilder) checkFailover(ctx context.Context, targets []string, everywhere bool) {
 	known, err := rpc.Call(ctx, r.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{ReadOptions: r.stale()})
 	if err != nil {
 		r.unchecked(TopicPolicy, "the failover of traffic-policy *", err)
@@ -76,9 +76,8 @@ func (r *reading) checkFailover(ctx context.Context, targets []string, everywher
 	}
 }
 
-// noteChange mentions a change within the last hour. A policy that has lost a field is still valid, so the time of the change is
-// the only clue.
-func (r *reading) noteChange(ctx context.Context, p *configentry.TrafficPolicy) {
+// noteChange mentions a change within the last hour. A policy that has lost a field is valid, so only the time points to it.
+func (r *reportBuilder) noteChange(ctx context.Context, p *configentry.TrafficPolicy) {
 	changes := r.recentChanges(ctx, history.Config, catalog.AllServices)
 	i := slices.IndexFunc(changes, func(c history.Entry) bool {
 		return c.Object == configentry.KindTrafficPolicy && c.Name == catalog.AllServices

@@ -16,8 +16,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// readDetail describes the service with the requested name or, if there is none, the node.
-func (r *reading) readDetail(ctx context.Context) {
+// readDetail describes the service with the asked name, or else the node.
+func (r *reportBuilder) readDetail(ctx context.Context) {
 	d := &Detail{Name: r.Name}
 	r.report.Detail = d
 	if r.who == nil {
@@ -70,7 +70,7 @@ func (rd *Reader) fromDNSName(q Question) Question {
 	return q
 }
 
-func (r *reading) readService(ctx context.Context, d *Detail) error {
+func (r *reportBuilder) readService(ctx context.Context, d *Detail) error {
 	out, err := rpc.Call(ctx, r.Caller, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: r.stale(), Service: r.Name})
 	if err != nil || len(out.Instances) == 0 {
 		return err
@@ -101,7 +101,7 @@ func (r *reading) readService(ctx context.Context, d *Detail) error {
 	return nil
 }
 
-func (r *reading) readNode(ctx context.Context, d *Detail) error {
+func (r *reportBuilder) readNode(ctx context.Context, d *Detail) error {
 	in := &rpc.NodeRequest{ReadOptions: r.stale(), Node: r.Name}
 	node, err := rpc.Call(ctx, r.Caller, rpc.CatalogNode, in)
 	if err != nil || node.Node == nil {
@@ -133,9 +133,8 @@ func (r *reading) readNode(ctx context.Context, d *Detail) error {
 
 const addAgain = `if that was a mistake, register or add it again; after a mass removal, "consul status" shows the repair`
 
-// readRemovedNamesake reports a removed service that had the same name as the node. While that service existed, the same query
-// showed the service instead.
-func (r *reading) readRemovedNamesake(ctx context.Context) {
+// readRemovedNamesake reports a removed service with the name of the node. While that service existed, the same question showed it.
+func (r *reportBuilder) readRemovedNamesake(ctx context.Context) {
 	removal := r.RemovedName(ctx, r.target, r.Name, "")
 	if removal == "" {
 		return
@@ -147,8 +146,8 @@ func (r *reading) readRemovedNamesake(ctx context.Context) {
 	r.add(f)
 }
 
-// readAnswers finds what the service's name resolves to. It uses the agent's views, so it works without servers.
-func (r *reading) readAnswers(ctx context.Context, d *Detail) {
+// readAnswers finds where the service's name leads. It uses the agent's views, so it works without servers.
+func (r *reportBuilder) readAnswers(ctx context.Context, d *Detail) {
 	s := r.Survey(ctx, steered.SurveyRequest{Service: r.Name, Token: r.target.Token, Datacenter: r.Datacenter})
 	d.Answers = map[string]int{}
 	for _, t := range s.Used {

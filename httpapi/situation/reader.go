@@ -63,8 +63,8 @@ type Question struct {
 	narrowName string // the DNS name that was asked for, if it selects only some instances
 }
 
-// reading holds the state of one report. Concurrent steps write different fields, except for the findings.
-type reading struct {
+// reportBuilder holds the state of one report. Concurrent steps write different fields, except for the findings.
+type reportBuilder struct {
 	*Reader
 	Question
 	report    Report
@@ -91,7 +91,7 @@ func (rd *Reader) Read(req *http.Request, q Question) *Report {
 	ctx, own := req.Context(), rd.Settings().Datacenter
 	q = rd.fromDNSName(q)
 	q.Datacenter = cmp.Or(q.Datacenter, own)
-	r := &reading{
+	r := &reportBuilder{
 		Reader: rd, Question: q, report: Report{Datacenter: q.Datacenter, State: Healthy, Findings: []Finding{}},
 		target: rpc.Target{Datacenter: q.Datacenter, Token: edge.Token(req)},
 		local:  catalog.EqualFold(q.Datacenter, own), loopback: edge.ClientAddr(req).IsLoopback(),
@@ -146,7 +146,7 @@ func together(ctx context.Context, limit time.Duration, steps ...func(context.Co
 	wg.Wait()
 }
 
-func (r *reading) add(f Finding) {
+func (r *reportBuilder) add(f Finding) {
 	f.Subject = cmp.Or(f.Subject, f.Topic)
 	if f.State == Note {
 		f.Title = ""
@@ -156,8 +156,8 @@ func (r *reading) add(f Finding) {
 	r.report.Findings = append(r.report.Findings, f)
 }
 
-// unchecked records that an error prevented a check.
-func (r *reading) unchecked(topic, what string, err error) {
+// unchecked notes that an error has kept something from being checked.
+func (r *reportBuilder) unchecked(topic, what string, err error) {
 	why, next := err.Error(), "try again, and run: consul doctor"
 	switch {
 	case errors.Is(err, fault.NotFound):
@@ -169,17 +169,17 @@ func (r *reading) unchecked(topic, what string, err error) {
 }
 
 // stale returns the options of a read that needs no leader.
-func (r *reading) stale() rpc.ReadOptions {
+func (r *reportBuilder) stale() rpc.ReadOptions {
 	return rpc.ReadOptions{Target: r.target, Consistency: rpc.Stale}
 }
 
-// reads reports whether the token may read a resource. It asks the Authorizer directly, so that an ACL dry run does not report a denial.
-func (r *reading) reads(what acl.Resource, name string) bool {
+// reads asks the Authorizer directly, so that an ACL dry run does not report a denial.
+func (r *reportBuilder) reads(what acl.Resource, name string) bool {
 	return r.who != nil && r.who.Authorizer.Allowed(what, name, acl.Read)
 }
 
-// readToken resolves the token, and records what the token may not see.
-func (r *reading) readToken(req *http.Request) {
+// readToken resolves the token, and notes what it may not see.
+func (r *reportBuilder) readToken(req *http.Request) {
 	f := Finding{State: Unknown, Topic: TopicToken, Next: useToken}
 	who, err := r.Principal(req)
 	if err == nil && !r.local && r.Guard != nil && r.report.Servers.Reached {

@@ -19,7 +19,7 @@ import (
 const sinceLayout = "2006-01-02T15:04:05.000Z07:00"
 
 // readRemovals reports the mass removals. It prefers the leader, which knows the authors.
-func (r *reading) readRemovals(ctx context.Context) {
+func (r *reportBuilder) readRemovals(ctx context.Context) {
 	if !r.mayAsk(AnyServer) {
 		return
 	}
@@ -45,7 +45,7 @@ func (r *reading) readRemovals(ctx context.Context) {
 }
 
 // removalFinding describes a mass removal. If a command repairs it, Next is only that command, so that it can be pasted.
-func (r *reading) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemoval) Finding {
+func (r *reportBuilder) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemoval) Finding {
 	f, zone := Finding{State: Degraded, Topic: TopicRemovals}, dnszone.Display(m.Zone)
 	what := "services"
 	if m.Hidden {
@@ -106,9 +106,9 @@ func whenAndWho(m history.MassRemoval) string {
 	return text
 }
 
-// undoCommands returns an undo command for the main author, and for any other author who removed many names. The remaining
-// authors most likely made routine changes.
-func (r *reading) undoCommands(zone string, authors []history.Remover) string {
+// undoCommands returns an undo for the main author, and for each other one that has removed many names. The others are most likely
+// at their ordinary work.
+func (r *reportBuilder) undoCommands(zone string, authors []history.Remover) string {
 	var commands []string
 	for i, a := range authors {
 		if i > 0 && a.Names < history.MassNames {

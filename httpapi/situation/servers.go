@@ -23,7 +23,7 @@ const memberAlive = 1
 const JoinAgain = "if they have new addresses, give an enrolled agent one with: sudo consul join ADDRESS"
 
 // readLeader asks any server for the leader and the remote datacenters, which needs no token.
-func (r *reading) readLeader(ctx context.Context) {
+func (r *reportBuilder) readLeader(ctx context.Context) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: r.target, Remote: true})
 	if errors.Is(err, fault.Invalid) || errors.Is(err, fault.Denied) { // as by a followed cluster of Consul, or from a branch
 		r.report.Servers.Reached, r.foreign = true, true
@@ -54,8 +54,8 @@ func (r *reading) readLeader(ctx context.Context) {
 	}
 }
 
-// outage says why no server answers. Gossip distinguishes dead servers from a blocked server port.
-func (r *reading) outage() Finding {
+// outage says why no server answers. Gossip tells dead servers from a blocked server port.
+func (r *reportBuilder) outage() Finding {
 	f := Finding{State: Down, Topic: TopicServers, Title: "No server of " + r.Datacenter + " answers"}
 	if !r.local {
 		f.Text, f.Next = "no server of "+r.Datacenter+" answers", "check the name, its servers and the path to them: consul federation status"
@@ -84,7 +84,7 @@ func (r *reading) outage() Finding {
 }
 
 // readVoters finds the servers that are down. It works without a leader.
-func (r *reading) readVoters(ctx context.Context) {
+func (r *reportBuilder) readVoters(ctx context.Context) {
 	s := &r.report.Servers
 	if !s.Reached || r.foreign {
 		return
@@ -120,7 +120,7 @@ func (r *reading) readVoters(ctx context.Context) {
 
 // serversByData returns the names of the live servers without data and with data, as gossip reports them. A server announces its
 // cluster as soon as it has data. Both lists are empty for a remote datacenter.
-func (r *reading) serversByData() (empty, intact []string) {
+func (r *reportBuilder) serversByData() (empty, intact []string) {
 	if !r.local {
 		return nil, nil
 	}
@@ -136,7 +136,7 @@ func (r *reading) serversByData() (empty, intact []string) {
 	return empty, intact
 }
 
-func (r *reading) countVoters(ctx context.Context) error {
+func (r *reportBuilder) countVoters(ctx context.Context) error {
 	s := &r.report.Servers
 	if !r.reads(acl.Operator, "") {
 		out, err := rpc.Call(ctx, r.Caller, rpc.StatusPeers, &rpc.StatusRequest{Target: r.target})
@@ -169,9 +169,8 @@ func (r *reading) countVoters(ctx context.Context) error {
 	return nil
 }
 
-// findRemovedServers reports the enrolled servers that are missing from the raft configuration, because the cluster looks
-// complete without them.
-func (r *reading) findRemovedServers(ctx context.Context, raft *rpc.RaftConfigurationReply) {
+// findRemovedServers reports the enrolled servers that raft lacks, because the others look complete without them.
+func (r *reportBuilder) findRemovedServers(ctx context.Context, raft *rpc.RaftConfigurationReply) {
 	if r.Enrolment == nil || r.Name != "" {
 		return
 	}

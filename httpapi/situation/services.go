@@ -18,7 +18,7 @@ const (
 // lastResort is the next step for a service whose check may be wrong.
 const lastResort = `if the check itself is wrong, correct it; LastResort = "critical" in a traffic policy keeps the answers meanwhile`
 
-func (r *reading) summarize(ctx context.Context, q summary.Query) (summary.Result, error) {
+func (r *reportBuilder) summarize(ctx context.Context, q summary.Query) (summary.Result, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.CatalogSummary, &rpc.SummaryRequest{ReadOptions: r.stale(), Query: q})
 	if err != nil {
 		return summary.Result{}, err
@@ -27,7 +27,7 @@ func (r *reading) summarize(ctx context.Context, q summary.Query) (summary.Resul
 }
 
 // readServices counts the services, and adds a finding for each cause of failing checks.
-func (r *reading) readServices(ctx context.Context) {
+func (r *reportBuilder) readServices(ctx context.Context) {
 	if !r.report.Servers.Reached || r.who == nil {
 		return
 	}
@@ -68,7 +68,7 @@ func (r *reading) readServices(ctx context.Context) {
 	}
 }
 
-func (r *reading) findingOf(g *summary.Group) Finding {
+func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	f := Finding{State: Degraded, Topic: TopicChecks, Since: g.Since.At, Earlier: g.Since.Before}
 	f.Text = outputOf(g.Check, g.Text) + " on " + g.Nodes.Phrase(maxListed)
 	affected, down := g.Degraded, g.Down.Count > 0 && r.report.Services.Down.Count > 0 // a sidecar alone degrades its service

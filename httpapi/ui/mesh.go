@@ -25,8 +25,8 @@ type connection struct {
 	Upstream     bool
 	Traffic      []proxy.PairStatus // as seen by this agent, one entry for each side of the connection
 
-	Reach      standing // whether the destination has instances
-	Verdict    standing // overall status: the worst of Reach, intentions and observed traffic
+	Reach      statusLabel // whether the destination has instances
+	Verdict    statusLabel // overall status: the worst of Reach, intentions and observed traffic
 	Deciders   []decider
 	Registered bool // the destination service itself has instances, so it has a page to link to
 

@@ -24,7 +24,7 @@ type graph struct {
 // vertex is a service in the graph. A vertex without a name is a placeholder that reserves space for an arrow crossing the column.
 type vertex struct {
 	Name, Datacenter string
-	Reach            standing
+	Reach            statusLabel
 	X, Y             int // midpoint of the box's left edge
 
 	column int

@@ -16,8 +16,8 @@ import (
 	"consul.internal/steer"
 )
 
-// standing is a status to display: a CSS class and a short label.
-type standing struct{ State, Text string }
+// statusLabel is a status to display: a CSS class and a short label.
+type statusLabel struct{ State, Text string }
 
 // decider pairs a service that receives part of a connection's traffic with the intention decision for that service.
 type decider struct {
@@ -49,9 +49,9 @@ func judgeAll(c *call, pg *page, rows []*connection) {
 
 // judge resolves the connection's destination and sets the row's status from instance health, intentions and observed traffic.
 func (row *connection) judge(c *call) {
-	row.Reach = standing{"none", "unknown"}
+	row.Reach = statusLabel{"none", "unknown"}
 	if unnamed(row.Destination) || unnamed(row.Source) {
-		row.Verdict = standing{"none", "not identified"}
+		row.Verdict = statusLabel{"none", "not identified"}
 		return
 	}
 	s := c.Shares.Survey(c.r.Context(), steered.SurveyRequest{
@@ -76,9 +76,9 @@ func (row *connection) judge(c *call) {
 		}
 	}
 	row.Verdict = row.permission()
-	worse := []standing{row.Reach}
+	worse := []statusLabel{row.Reach}
 	if slices.ContainsFunc(row.Traffic, func(t proxy.PairStatus) bool { return t.Failing }) {
-		worse = append(worse, standing{"warning", "last connection failed"})
+		worse = append(worse, statusLabel{"warning", "last connection failed"})
 	}
 	for _, v := range worse {
 		if severity(v.State) < severity(row.Verdict.State) {
@@ -91,14 +91,14 @@ func (row *connection) judge(c *call) {
 func unnamed(name string) bool { return name == "" || strings.HasPrefix(name, "(") }
 
 // permission combines the intention decisions in row.Deciders into one status.
-func (row *connection) permission() standing {
-	v, denials := standing{"passing", "allowed"}, 0
+func (row *connection) permission() statusLabel {
+	v, denials := statusLabel{"passing", "allowed"}, 0
 	for _, d := range row.Deciders {
 		switch {
 		case d.Decision == nil:
-			v = standing{"none", "unknown"}
+			v = statusLabel{"none", "unknown"}
 		case d.Decision.OnTrial():
-			v = standing{"warning", "on trial"}
+			v = statusLabel{"warning", "on trial"}
 		case !d.Decision.Allowed:
 			denials++
 		}
@@ -107,13 +107,13 @@ func (row *connection) permission() standing {
 	case 0:
 		return v
 	case len(row.Deciders):
-		return standing{"critical", denied}
+		return statusLabel{"critical", denied}
 	}
-	return standing{"critical", partlyDenied}
+	return statusLabel{"critical", partlyDenied}
 }
 
 // reachOf returns a status that says whether s has instances that can accept connections.
-func reachOf(s *steered.Survey) standing {
+func reachOf(s *steered.Survey) statusLabel {
 	healthy, failing, planned := 0, 0, 0
 	for _, t := range s.Used {
 		healthy += len(t.Instances)
@@ -129,17 +129,17 @@ func reachOf(s *steered.Survey) standing {
 	}
 	switch {
 	case s.Resort == steer.ResortBelow:
-		return standing{"warning", "too few healthy"}
+		return statusLabel{"warning", "too few healthy"}
 	case healthy > 0 && s.Resort < steer.ResortLast && s.Stale:
-		return standing{"warning", "may be outdated"}
+		return statusLabel{"warning", "may be outdated"}
 	case healthy > 0 && s.Resort < steer.ResortLast:
-		return standing{"passing", text(healthy) + " healthy"}
+		return statusLabel{"passing", text(healthy) + " healthy"}
 	case healthy == 0 && (s.Doubt != nil || s.Filtered):
-		return standing{"none", "unknown"}
+		return statusLabel{"none", "unknown"}
 	case healthy > 0 || failing > 0:
-		return standing{"critical", "no healthy instance"}
+		return statusLabel{"critical", "no healthy instance"}
 	case planned > 0:
-		return standing{"maintenance", "in maintenance"}
+		return statusLabel{"maintenance", "in maintenance"}
 	}
-	return standing{"critical", "not in the mesh"}
+	return statusLabel{"critical", "not in the mesh"}
 }

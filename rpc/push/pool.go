@@ -21,11 +21,11 @@ type Pool struct {
 
 	mu      sync.Mutex
 	conns   map[string]*sharedClient
-	dialing map[string]*dialing
+	dialing map[string]*dialAttempt
 }
 
-// dialing is an attempt to connect, for which other sessions wait.
-type dialing struct {
+// dialAttempt is an attempt to connect, for which other sessions wait.
+type dialAttempt struct {
 	done     chan struct{}
 	err      error // why the dial failed; nil if it succeeded or was canceled
 	unshared bool  // the server's release does not support shared connections
@@ -36,7 +36,7 @@ type Dial func(context.Context) (net.Conn, error)
 
 // NewPool returns a Pool that requests heartbeats at the given interval.
 func (cl *Client) NewPool(heartbeat time.Duration) *Pool {
-	p := &Pool{client: cl, heartbeat: heartbeat, conns: map[string]*sharedClient{}, dialing: map[string]*dialing{}}
+	p := &Pool{client: cl, heartbeat: heartbeat, conns: map[string]*sharedClient{}, dialing: map[string]*dialAttempt{}}
 	p.life, p.end = context.WithCancel(context.Background())
 	return p
 }
@@ -73,7 +73,7 @@ func (p *Pool) Open(ctx context.Context, key string, dial Dial, r Request) (view
 			return c.open(ctx, r)
 		}
 		if d == nil {
-			d = &dialing{done: make(chan struct{})}
+			d = &dialAttempt{done: make(chan struct{})}
 			p.dialing[key] = d
 			p.mu.Unlock()
 			return p.connect(ctx, key, dial, r, d)
@@ -106,7 +106,7 @@ func (p *Pool) handshake(ctx context.Context, dial Dial, r Request, shared bool)
 }
 
 // connect dials a server and offers a shared connection. A server that does not support sharing opens an ordinary session instead.
-func (p *Pool) connect(ctx context.Context, key string, dial Dial, r Request, d *dialing) (view.Session, error) {
+func (p *Pool) connect(ctx context.Context, key string, dial Dial, r Request, d *dialAttempt) (view.Session, error) {
 	var first *sharedSession
 	s, err := p.handshake(ctx, dial, r, true)
 	_, refused := errors.AsType[*refusal](err)

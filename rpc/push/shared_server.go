@@ -28,18 +28,18 @@ type sharedConn struct {
 
 	// mu guards the fields below. Never hold it while calling a subscriber, because the subscriber's wake callback locks it.
 	mu       sync.Mutex
-	sessions map[uint64]*served
+	sessions map[uint64]*serverSession
 	counts   map[string]int   // number of sessions by datacenter
 	watched  map[Request]bool // refused requests that await an opRetry; the value is answer.Relayed
-	ready    []*served        // sessions that may have events
+	ready    []*serverSession // sessions that may have events
 	replies  []byte           // frames that the writer sends before any event
 	askBytes int              // size of the waiting Asks
 	drained  sync.Cond        // signals that askBytes has fallen
 	window   window
 }
 
-// served is one session of a sharedConn.
-type served struct {
+// serverSession is one session of a sharedConn.
+type serverSession struct {
 	id         uint64
 	datacenter string
 	subscriber view.Subscriber
@@ -53,13 +53,13 @@ type served struct {
 	asks   [][]byte // encoded Asks that wait for subscriber.Send
 	asking bool     // a goroutine sends the asks
 
-	sending // used only by the writer
+	writerState // used only by the writer
 }
 
 func newSharedConn(c *conn) *sharedConn {
 	s := &sharedConn{
 		conn: c, woken: make(chan struct{}, 1),
-		sessions: map[uint64]*served{}, counts: map[string]int{}, watched: map[Request]bool{},
+		sessions: map[uint64]*serverSession{}, counts: map[string]int{}, watched: map[Request]bool{},
 	}
 	s.drained.L = &s.mu
 	return s
@@ -90,8 +90,8 @@ func (c *sharedConn) run(ctx context.Context, first Request) error {
 }
 
 // all returns the sessions. The caller holds c.mu.
-func (c *sharedConn) all() []*served {
-	all := make([]*served, 0, len(c.sessions))
+func (c *sharedConn) all() []*serverSession {
+	all := make([]*serverSession, 0, len(c.sessions))
 	for _, s := range c.sessions {
 		all = append(all, s)
 	}
@@ -146,7 +146,7 @@ func (c *sharedConn) read(ctx context.Context) error {
 // open starts a session or refuses it. An error ends the connection.
 func (c *sharedConn) open(ctx context.Context, id uint64, r Request) error {
 	// Mark s as queued, so that wakeSession does not queue it before it has a subscriber.
-	s := &served{id: id, datacenter: r.Datacenter, queued: true}
+	s := &serverSession{id: id, datacenter: r.Datacenter, queued: true}
 	ctx, s.cancel = context.WithCancel(ctx)
 	err := c.room(r)
 	if err == nil {
@@ -194,7 +194,7 @@ func (c *sharedConn) reply(o op, id uint64, message any) error {
 }
 
 // end ends a session. If why is not nil, end sends it to the peer.
-func (c *sharedConn) end(s *served, why error) {
+func (c *sharedConn) end(s *serverSession, why error) {
 	if s.ended.Swap(true) {
 		return
 	}
@@ -213,7 +213,7 @@ func (c *sharedConn) end(s *served, why error) {
 }
 
 // queueAsk hands an Ask to the session's own goroutine, because resolving its token may block.
-func (c *sharedConn) queueAsk(s *served, ask []byte) {
+func (c *sharedConn) queueAsk(s *serverSession, ask []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.askBytes > maxQueuedAsks {
@@ -226,7 +226,7 @@ func (c *sharedConn) queueAsk(s *served, ask []byte) {
 	}
 }
 
-func (c *sharedConn) sendAsks(s *served) {
+func (c *sharedConn) sendAsks(s *serverSession) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(s.asks) > 0 {
@@ -246,7 +246,7 @@ func (c *sharedConn) sendAsks(s *served) {
 }
 
 // wakeSession queues a session for the writer. It never blocks.
-func (c *sharedConn) wakeSession(s *served) {
+func (c *sharedConn) wakeSession(s *serverSession) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !s.queued && !s.ended.Load() {

@@ -19,8 +19,8 @@ import (
 // make all of them seem leaderless.
 const maxSharedAge = view.LeaderSilence - 40*time.Millisecond
 
-// sending is the writer's state of a session.
-type sending struct {
+// writerState is the writer's state of a session.
+type writerState struct {
 	beatDue bool          // the next call of subscriber.Next asks for a heartbeat
 	last    view.Position // of the last heartbeat or opJoin
 	joined  bool          // each opBeat counts as a heartbeat of this session
@@ -88,7 +88,7 @@ func (c *sharedConn) fill(r *round) {
 		list = slices.Concat(ready, c.all())
 	}
 	c.mu.Unlock()
-	var starved, unfinished []*served
+	var starved, unfinished []*serverSession
 	for i, s := range list {
 		if s.turn == r.number || s.ended.Load() {
 			continue
@@ -114,7 +114,7 @@ func (c *sharedConn) fill(r *round) {
 }
 
 // requeue queues sessions that have more to send. It wakes the writer if the send window is open; otherwise the next opEcho does.
-func (c *sharedConn) requeue(list []*served) {
+func (c *sharedConn) requeue(list []*serverSession) {
 	if len(list) == 0 {
 		return
 	}
@@ -132,7 +132,7 @@ func (c *sharedConn) requeue(list []*served) {
 
 // turn appends about partSize bytes of a session's events to r. It reports whether the session has more to send, and whether the
 // round's opBeat serves as the session's heartbeat.
-func (c *sharedConn) turn(s *served, r *round) (more, confirmed bool) {
+func (c *sharedConn) turn(s *serverSession, r *round) (more, confirmed bool) {
 	s.beatDue = s.beatDue || r.beat
 	for start := len(r.buf); len(r.buf)-start < partSize; {
 		if s.head == nil {
@@ -168,19 +168,19 @@ func (c *sharedConn) turn(s *served, r *round) (more, confirmed bool) {
 }
 
 // mayJoin reports whether e is a heartbeat that an opBeat can replace.
-func (s *served) mayJoin(e *view.Event) bool {
+func (s *serverSession) mayJoin(e *view.Event) bool {
 	p := e.Position
 	return e.Heartbeat && e.LeaderAge <= maxSharedAge && p.Cluster != "" && p.Cluster == s.last.Cluster && p.Epoch == s.last.Epoch
 }
 
-func (s *served) join(p view.Position, r *round) {
+func (s *serverSession) join(p view.Position, r *round) {
 	if !s.joined || p != s.last {
 		s.joined, s.last, r.buf = true, p, numberFrame(opJoin, s.id, p.Index).append(r.buf)
 	}
 }
 
 // begin makes e the event that the session is sending.
-func (c *sharedConn) begin(s *served, e view.Event) error {
+func (c *sharedConn) begin(s *serverSession, e view.Event) error {
 	content, err := encodeContent(c.server.codec, &e)
 	if err == nil {
 		err = checkSize(len(content))
@@ -204,7 +204,7 @@ func (c *sharedConn) begin(s *served, e view.Event) error {
 
 // appendPart appends the next frame of the session's current event. It reports false if the send window is full; heartbeats ignore
 // the window. The event's head goes into the last frame, so that its age includes the time that the event has waited.
-func (c *sharedConn) appendPart(s *served, r *round) bool {
+func (c *sharedConn) appendPart(s *serverSession, r *round) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(s.content) > 0 && !c.window.open() {
