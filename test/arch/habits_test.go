@@ -17,6 +17,7 @@ var launches = map[string]string{
 // bubbles are test files without a synctest import whose functions other tests call in
 // fake time.
 var bubbles = map[string]bool{
+	"view/feed_test.go":                true,
 	"server/external_test.go":          true,
 	"daemon/federation_status_test.go": true,
 	"daemon/cluster_facts_test.go":     true, "daemon/cluster_lab_test.go": true, "daemon/same_address_test.go": true,
