@@ -223,7 +223,7 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 		})
 	case *rpc.ACLTokenReply:
 		if secret := rpc.ReadOf(in).Token; secret == "nobody's" {
-			return fault.Newf(fault.Denied, "ACL not found")
+			return acl.ErrNoToken()
 		}
 		out.Token = &acl.Token{AccessorID: evil, SecretID: "the secret", Description: evil, Roles: []acl.Link{{ID: evil, Name: evil}}}
 	case *rpc.ACLPoliciesReply:
