@@ -21,16 +21,15 @@ var ErrUnanswered = fault.Newf(fault.Unavailable,
 
 // Session is the agent's side of a session. It implements view.Session.
 type Session struct {
-	conn   net.Conn
-	in     *bufio.Reader
-	codec  *codec.Codec
-	shared bool        // the server has accepted a shared connection
-	full   bool        // the server supports full copies; see view.Peer
-	zones  bool        // the server supports DNS zones; see view.Peer
-	pong   func() Pong // nil unless the session answers pings
-	stop   func() bool // cancels the context.AfterFunc that closes conn
-	once   sync.Once
-	wg     sync.WaitGroup // tracks the flush goroutine
+	conn  net.Conn
+	in    *bufio.Reader
+	codec *codec.Codec
+	full  bool        // the server supports full copies; see view.Peer
+	zones bool        // the server supports DNS zones; see view.Peer
+	pong  func() Pong // nil unless the session answers pings
+	stop  func() bool // cancels the context.AfterFunc that closes conn
+	once  sync.Once
+	wg    sync.WaitGroup // tracks the flush goroutine
 
 	mu       sync.Mutex // guards the fields below
 	out      []byte     // frames waiting to be sent
@@ -94,10 +93,10 @@ func (s *Session) handshake(h hello) error {
 	if a.Error != "" {
 		return a.err()
 	}
-	if a.Version < minVersion {
+	if a.Version < minVersion || (h.Shared && !a.Shared) {
 		return ErrOldServer
 	}
-	s.shared, s.full, s.zones = a.Shared, a.Full, a.Zones
+	s.full, s.zones = a.Full, a.Zones
 	return nil
 }
 

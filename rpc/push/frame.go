@@ -60,16 +60,11 @@ func answerOf(err error) answer {
 	return a
 }
 
-// refusal marks an error with which the server has refused a session.
-type refusal struct{ error }
-
-func (r *refusal) Unwrap() error { return r.error }
-
 // err returns the error of an answer that refuses a session.
 func (a answer) err() error {
-	err := &refusal{fault.With(fault.Kind(a.Kind), errors.New(a.Error))}
+	err := fault.With(fault.Kind(a.Kind), errors.New(a.Error))
 	if a.Relayed {
-		err.error = view.ErrRelayed
+		err = view.ErrRelayed
 	}
 	if a.Later > 0 {
 		return &view.LaterError{Err: err, After: a.Later}

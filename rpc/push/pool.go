@@ -26,9 +26,8 @@ type Pool struct {
 
 // dialAttempt is an attempt to connect, for which other sessions wait.
 type dialAttempt struct {
-	done     chan struct{}
-	err      error // why the dial failed; nil if it succeeded or was canceled
-	unshared bool  // the server's release does not support shared connections
+	done chan struct{}
+	err  error // why the dial failed; nil if it succeeded or was canceled
 }
 
 // Dial connects to one server.
@@ -62,8 +61,8 @@ func (p *Pool) LastHeard(key string) time.Time {
 	return c.heard
 }
 
-// Open starts a session at the server that key identifies. The session ends when ctx is done. If the server runs an earlier
-// release, each session uses its own connection. The errors are those of dial and of Client.Open.
+// Open starts a session at the server that key identifies. The session ends when ctx is done. The errors are those of dial and of
+// Client.Open.
 func (p *Pool) Open(ctx context.Context, key string, dial Dial, r Request) (view.Session, error) {
 	for {
 		p.mu.Lock()
@@ -84,36 +83,26 @@ func (p *Pool) Open(ctx context.Context, key string, dial Dial, r Request) (view
 			return nil, fault.With(fault.Unavailable, context.Cause(ctx))
 		case <-d.done:
 		}
-		switch {
-		case d.err != nil:
+		if d.err != nil {
 			return nil, d.err
-		case d.unshared:
-			s, err := p.handshake(ctx, dial, r, false)
-			if err != nil {
-				return nil, err
-			}
-			return s, nil
 		}
 	}
 }
 
-func (p *Pool) handshake(ctx context.Context, dial Dial, r Request, shared bool) (*Session, error) {
+func (p *Pool) handshake(ctx context.Context, dial Dial, r Request) (*Session, error) {
 	c, err := dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return p.client.open(ctx, c, r, p.heartbeat, shared)
+	return p.client.open(ctx, c, r, p.heartbeat, true)
 }
 
-// connect dials a server and offers a shared connection. A server that does not support sharing opens an ordinary session instead.
+// connect dials a server and opens a shared connection with its first session.
 func (p *Pool) connect(ctx context.Context, key string, dial Dial, r Request, d *dialAttempt) (view.Session, error) {
 	var first *sharedSession
-	s, err := p.handshake(ctx, dial, r, true)
-	_, refused := errors.AsType[*refusal](err)
+	s, err := p.handshake(ctx, dial, r)
 	p.mu.Lock()
 	switch {
-	case refused, err == nil && !s.shared:
-		d.unshared = true
 	case err == nil && (p.life.Err() != nil || !s.stop()):
 		err = errors.Join(errSharedClosed, s.Close())
 	case err == nil:
@@ -124,11 +113,8 @@ func (p *Pool) connect(ctx context.Context, key string, dial Dial, r Request, d 
 	delete(p.dialing, key)
 	close(d.done)
 	p.mu.Unlock()
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case first == nil:
-		return s, nil
 	}
 	return first.await(ctx)
 }

@@ -380,8 +380,8 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 	})
 }
 
-// TestPoolAtEarlierRelease uses a server that skips the offer in the hello.
-func TestPoolAtEarlierRelease(t *testing.T) {
+// TestPoolAtUnsupportedRelease uses a server of release 0.2.0, which ignores the offer of a shared connection.
+func TestPoolAtUnsupportedRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHub(t, 0)
 		dial := func(context.Context) (net.Conn, error) {
@@ -391,7 +391,6 @@ func TestPoolAtEarlierRelease(t *testing.T) {
 				readUntil(t, far, "Datacenter")
 				time.Sleep(time.Second)
 				writeMessage(t, far, struct{}{})
-				_, _ = far.Write(frameOf("\x00\x00\x07\x01\x02c1"))
 			})
 			return near, nil
 		}
@@ -399,20 +398,15 @@ func TestPoolAtEarlierRelease(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range 5 {
 			all.Go(func() {
-				s, err := h.pool.Open(t.Context(), "old", dial, push.Request{Datacenter: strconv.Itoa(i)})
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				defer s.Close()
-				if e, err := s.Recv(); err != nil || e.Position.Index != 7 {
-					t.Errorf("heartbeat %+v: %v", e, err)
+				_, err := h.pool.Open(t.Context(), "old", dial, push.Request{Datacenter: strconv.Itoa(i)})
+				if !errors.Is(err, push.ErrOldServer) {
+					t.Errorf("Open returned %v, want %v", err, push.ErrOldServer)
 				}
 			})
 		}
 		all.Wait()
-		if h.dials.Load() != 5 || time.Since(began) > 2*time.Second {
-			t.Errorf("five sessions take %d connections and %v", h.dials.Load(), time.Since(began))
+		if h.dials.Load() != 1 || time.Since(began) > 2*time.Second {
+			t.Errorf("five attempts took %d connections and %v, want 1 connection and at most 2s", h.dials.Load(), time.Since(began))
 		}
 	})
 }
@@ -441,7 +435,7 @@ func frameOf(payloads ...string) (b []byte) {
 
 // FuzzShared sends anything to both ends of a shared connection. Neither panics or hangs.
 func FuzzShared(f *testing.F) {
-	const shared, request = "\xa1\x66Shared\xf5", "\xa1\x6aDatacenter\x610"
+	const shared, request = "\xa2\x66Shared\xf5\x67Version\x02", "\xa1\x6aDatacenter\x610"
 	f.Add(frameOf("\x01\x02"+request, "\x02\x02\xa0", "\x04\x02\x01", "\x05\x00", "\x03\x02", "\x06\x00"))
 	f.Add(frameOf("\x41\x01\xa0", "\x43\x01\x00\x00\x01\x01\x02c1", "\x44\x01\x02", "\x46\x00\x05", "\x45\x01", "\x49\x00"))
 	f.Add(frameOf("\x41\x01\xa0", "\x42\x01\xa1\x61k", "\x43\x01\x01\x00\x01\x01\x02c1\x01", "\x48\x00"+request, "\x47\x01\xa0"))
