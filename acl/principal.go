@@ -42,7 +42,7 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 	return fault.Newf(fault.Denied, "%s", Refusal(b.Accessor, r, name, want))
 }
 
-// DeniedByDownPolicy reports whether err is a denial that may end with an outage.
+// DeniedByDownPolicy reports whether err is a denial by the down policy, which may stop when the outage ends.
 func DeniedByDownPolicy(err error) bool {
 	return errors.Is(err, fault.Denied) && errors.Is(err, fault.DownPolicy)
 }

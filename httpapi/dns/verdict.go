@@ -49,7 +49,7 @@ func (d *Verdict) say(format string, args ...any) {
 	d.Lines = append(d.Lines, fmt.Sprintf(format, args...))
 }
 
-// explainReply is the reply of the endpoint.
+// explainReply is the response body of the explain endpoint.
 type explainReply struct {
 	*dnsserver.Explanation
 	Verdict Verdict

@@ -8,7 +8,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// recentChanges returns the changes of the last hour, the newest first. It reads the lasting history, which has the leader's times.
+// recentChanges returns the changes of the last hour, the newest first. It reads the lasting history, which carries the leader's
+// timestamps.
 func (r *reportBuilder) recentChanges(ctx context.Context, kind history.Kind, search string) []history.Entry {
 	in := &rpc.RevisionListRequest{ReadOptions: r.stale(), Since: time.Hour, Kind: kind, Search: search}
 	in.ForSecondary = true // lists the server's own copies, and so never waits for the primary
@@ -19,7 +20,8 @@ func (r *reportBuilder) recentChanges(ctx context.Context, kind history.Kind, se
 	return out.Entries
 }
 
-// noteDeletedZones mentions the DNS zones that were deleted within the last hour, because no check fails for their names.
+// noteDeletedZones mentions the DNS zones that were deleted within the last hour, because no failing check would reveal that
+// their names are gone.
 func (r *reportBuilder) noteDeletedZones(ctx context.Context) {
 	var deleted []string
 	seen := map[string]bool{}

@@ -70,7 +70,7 @@ func Components() []Component {
 	}
 }
 
-// mayAsk reports whether a source can be asked. If not, another finding already names the missing right or server.
+// mayAsk reports whether a source can be queried. If it cannot, another finding already reports the missing permission or server.
 func (r *reportBuilder) mayAsk(s Source) bool {
 	if s == Machine || s == Agent {
 		return r.local && ((s == Machine && r.loopback) || r.reads(acl.Agent, r.Settings().NodeName))
@@ -144,7 +144,8 @@ func (r *reportBuilder) external(ctx context.Context) (condition.Reporter, error
 	return rpc.Call(ctx, r.Caller, rpc.ExternalStatus, &rpc.ExternalStatusRequest{Target: r.target})
 }
 
-// answers leaves out stale answers while there is no leader, because that finding says so.
+// answers returns the conditions of the agent's answers. It omits stale answers while there is no leader, because the finding
+// about the leader covers them.
 func (r *reportBuilder) answers(ctx context.Context) (condition.Reporter, error) {
 	var l condition.List
 	if r.DNS == nil {
@@ -160,7 +161,8 @@ func (r *reportBuilder) answers(ctx context.Context) (condition.Reporter, error)
 	return l, nil
 }
 
-// enrolment shows only faults without agent:read. A revoked machine has no valid token, and must still learn why.
+// enrolment returns the enrolment conditions, or only the faults if the token lacks agent:read. A revoked machine has no valid
+// token, but must still be able to find out why.
 func (r *reportBuilder) enrolment(context.Context) (condition.Reporter, error) {
 	if r.Enrolment == nil {
 		return condition.List{}, nil
@@ -202,7 +204,7 @@ func (r *reportBuilder) zones(ctx context.Context) (condition.Reporter, error) {
 	return l, nil
 }
 
-// unanswered reports the agents of this datacenter that ignore a DNS zone. Other findings name the servers that do not answer.
+// unanswered reports the agents of this datacenter that ignore a DNS zone. Unresponsive servers are reported by other findings.
 func (r *reportBuilder) unanswered(ctx context.Context) (condition.Reporter, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.ZoneUnanswered, &rpc.UnansweredRequest{Target: r.target})
 	if err != nil {

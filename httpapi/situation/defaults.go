@@ -76,7 +76,8 @@ func (r *reportBuilder) checkFailover(ctx context.Context, targets []string, eve
 	}
 }
 
-// noteChange mentions a change within the last hour. A policy that has lost a field is valid, so only the time points to it.
+// noteChange mentions a change within the last hour. A policy that has lost a field is still valid, so the time of the change is
+// the only clue.
 func (r *reportBuilder) noteChange(ctx context.Context, p *configentry.TrafficPolicy) {
 	changes := r.recentChanges(ctx, history.Config, catalog.AllServices)
 	i := slices.IndexFunc(changes, func(c history.Entry) bool {

@@ -16,7 +16,7 @@ import (
 	"consul.internal/rpc"
 )
 
-// readDetail describes the service with the asked name, or else the node.
+// readDetail describes the service with the requested name or, if there is none, the node.
 func (r *reportBuilder) readDetail(ctx context.Context) {
 	d := &Detail{Name: r.Name}
 	r.report.Detail = d
@@ -133,7 +133,8 @@ func (r *reportBuilder) readNode(ctx context.Context, d *Detail) error {
 
 const addAgain = `if that was a mistake, register or add it again; after a mass removal, "consul status" shows the repair`
 
-// readRemovedNamesake reports a removed service with the name of the node. While that service existed, the same question showed it.
+// readRemovedNamesake reports a removed service that had the same name as the node. While that service existed, the same query
+// showed the service instead.
 func (r *reportBuilder) readRemovedNamesake(ctx context.Context) {
 	removal := r.RemovedName(ctx, r.target, r.Name, "")
 	if removal == "" {
@@ -146,7 +147,7 @@ func (r *reportBuilder) readRemovedNamesake(ctx context.Context) {
 	r.add(f)
 }
 
-// readAnswers finds where the service's name leads. It uses the agent's views, so it works without servers.
+// readAnswers finds what the service's name resolves to. It uses the agent's views, so it works without servers.
 func (r *reportBuilder) readAnswers(ctx context.Context, d *Detail) {
 	s := r.Survey(ctx, steered.SurveyRequest{Service: r.Name, Token: r.target.Token, Datacenter: r.Datacenter})
 	d.Answers = map[string]int{}

@@ -88,7 +88,7 @@ func followed(services []string) []string {
 	return unique
 }
 
-// readImpacts follows the names of services that the token has seen to be down.
+// readImpacts resolves the names of the services that are down, as far as the token can see.
 func (r *reportBuilder) readImpacts(ctx context.Context, services []string) {
 	unique := followed(services)
 	found := make([]*Impact, len(unique))
@@ -104,8 +104,8 @@ func (r *reportBuilder) readImpacts(ctx context.Context, services []string) {
 	}
 }
 
-// impactOf returns nil if the agent does not know what the clients get. It ignores the token's rights, because the token of a
-// machine is not valid in the datacenters that its clients fail over to. The result contains no instance.
+// impactOf returns what a service's clients receive, or nil if the agent does not know. It ignores the token's rights, because
+// the token of a machine is not valid in the datacenters that its clients fail over to. The result contains no instance.
 func (r *reportBuilder) impactOf(ctx context.Context, service string) *Impact {
 	s := r.Survey(ctx, steered.SurveyRequest{Service: service, Datacenter: r.Datacenter, Unfiltered: true})
 	if s.Doubt != nil {
@@ -126,7 +126,7 @@ func (r *reportBuilder) impactOf(ctx context.Context, service string) *Impact {
 	return impact
 }
 
-// withImpact puts what the clients of the services get before a text.
+// withImpact prefixes a text with a description of what the services' clients receive.
 func (r *reportBuilder) withImpact(services summary.Names, text string) string {
 	if impact, _ := r.report.ImpactOn(services); impact != "" {
 		return impact + ": " + text

@@ -156,7 +156,7 @@ func (r *reportBuilder) add(f Finding) {
 	r.report.Findings = append(r.report.Findings, f)
 }
 
-// unchecked notes that an error has kept something from being checked.
+// unchecked records that an error prevented a check.
 func (r *reportBuilder) unchecked(topic, what string, err error) {
 	why, next := err.Error(), "try again, and run: consul doctor"
 	switch {
@@ -173,12 +173,12 @@ func (r *reportBuilder) stale() rpc.ReadOptions {
 	return rpc.ReadOptions{Target: r.target, Consistency: rpc.Stale}
 }
 
-// reads asks the Authorizer directly, so that an ACL dry run does not report a denial.
+// reads reports whether the token may read a resource. It asks the Authorizer directly, so that an ACL dry run does not report a denial.
 func (r *reportBuilder) reads(what acl.Resource, name string) bool {
 	return r.who != nil && r.who.Authorizer.Allowed(what, name, acl.Read)
 }
 
-// readToken resolves the token, and notes what it may not see.
+// readToken resolves the token, and records what the token may not see.
 func (r *reportBuilder) readToken(req *http.Request) {
 	f := Finding{State: Unknown, Topic: TopicToken, Next: useToken}
 	who, err := r.Principal(req)

@@ -15,7 +15,7 @@ import (
 // maxRedirects limits the names that a report resolves, because a client agent subscribes to each.
 const maxRedirects = 32
 
-// readRedirects finds the service resolvers that lead a name away from its instances, to none.
+// readRedirects finds the service resolvers that redirect a name from its own instances to a target without instances.
 func (r *reportBuilder) readRedirects(ctx context.Context) {
 	if !r.report.Servers.Reached || r.foreign || !r.reads(acl.Operator, "") {
 		return
@@ -43,7 +43,8 @@ func (r *reportBuilder) readRedirects(ctx context.Context) {
 	}
 }
 
-// isServed reports whether a service has a usable instance here. Every datacenter also has the resolvers of the others' services.
+// isServed reports whether a service has a usable instance here. Every datacenter also stores the resolvers for services that
+// run only in other datacenters.
 func (r *reportBuilder) isServed(ctx context.Context, service string) bool {
 	out, err := rpc.Call(ctx, r.Caller, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: r.stale(), Service: service})
 	return err == nil && slices.ContainsFunc(out.Instances, func(i *catalog.Instance) bool { return i.Status() != catalog.Critical })

@@ -106,8 +106,8 @@ func whenAndWho(m history.MassRemoval) string {
 	return text
 }
 
-// undoCommands returns an undo for the main author, and for each other one that has removed many names. The others are most likely
-// at their ordinary work.
+// undoCommands returns an undo command for the main author, and for any other author who removed many names. The remaining
+// authors most likely made routine changes.
 func (r *reportBuilder) undoCommands(zone string, authors []history.Remover) string {
 	var commands []string
 	for i, a := range authors {

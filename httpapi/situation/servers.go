@@ -54,7 +54,7 @@ func (r *reportBuilder) readLeader(ctx context.Context) {
 	}
 }
 
-// outage says why no server answers. Gossip tells dead servers from a blocked server port.
+// outage says why no server answers. Gossip distinguishes dead servers from a blocked server port.
 func (r *reportBuilder) outage() Finding {
 	f := Finding{State: Down, Topic: TopicServers, Title: "No server of " + r.Datacenter + " answers"}
 	if !r.local {
@@ -169,7 +169,8 @@ func (r *reportBuilder) countVoters(ctx context.Context) error {
 	return nil
 }
 
-// findRemovedServers reports the enrolled servers that raft lacks, because the others look complete without them.
+// findRemovedServers reports the enrolled servers that are missing from the raft configuration, because the cluster looks
+// complete without them.
 func (r *reportBuilder) findRemovedServers(ctx context.Context, raft *rpc.RaftConfigurationReply) {
 	if r.Enrolment == nil || r.Name != "" {
 		return

@@ -7,8 +7,8 @@ import (
 	"consul.internal/steer"
 )
 
-// readThresholds adds a finding for each service whose clients get failing instances because of LastResortBelow. The token has seen
-// that the services are degraded. The lookups ignore its rights, as those of impactOf do.
+// readThresholds adds a finding for each service whose clients get failing instances because of LastResortBelow. The token can
+// already see that these services are degraded. As in impactOf, the lookups ignore the token's permissions.
 func (r *reportBuilder) readThresholds(ctx context.Context, services []string) {
 	unique := followed(services)
 	below := make([]bool, len(unique))
