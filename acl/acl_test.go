@@ -13,7 +13,7 @@ func rules(t *testing.T, texts ...string) *acl.Rules {
 	for _, text := range texts {
 		r, err := acl.Parse(text)
 		if err != nil {
-			t.Fatalf("%s: %v", text, err)
+			t.Fatalf("Parse(%q) failed: %v", text, err)
 		}
 		all = append(all, r)
 	}
@@ -143,7 +143,7 @@ func TestBadRules(t *testing.T) {
 		strings.Repeat("#", 600<<10):                       "the maximum is",
 	} {
 		if _, err := acl.Parse(text); err == nil || !strings.Contains(err.Error(), part) {
-			t.Errorf("%.40q: %v", text, err)
+			t.Errorf("Parse(%.40q) = %v, want an error with %q", text, err, part)
 		}
 	}
 }

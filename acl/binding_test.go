@@ -69,7 +69,7 @@ func TestRulesOfServiceAccounts(t *testing.T) {
 		}
 		var got Token
 		if err := rule.Bind(&got, web, "dc1"); err != nil || len(got.ServiceIdentities) > 1 {
-			t.Fatalf("%+v: %+v, %v", rule, got, err)
+			t.Fatalf("Bind with rule %+v gave %+v, %v; want at most one service identity", rule, got, err)
 		}
 		if name := strings.Join(servicesOf(got.ServiceIdentities), ""); name != tt.want {
 			t.Errorf("%+v grants %q, want %q", rule, name, tt.want)
@@ -119,7 +119,7 @@ func TestBind(t *testing.T) {
 			err = tt.rule.Bind(&Token{}, p, "dc7")
 		}
 		if (err != nil) != tt.wrong || (!tt.wrong && !reflect.DeepEqual(got, tt.want)) {
-			t.Errorf("%+v: %+v %v", tt.rule, got, err)
+			t.Errorf("rule %+v gave %+v, %v; want %+v (error: %t)", tt.rule, got, err, tt.want, tt.wrong)
 		}
 	}
 	var once Token
@@ -141,11 +141,11 @@ func TestMethodJSON(t *testing.T) {
 		`{"Name":"m","MaxTokenTTL":60000000000}`: time.Minute, `{"Name":"m"}`: 0, `{"Name":"m","MaxTokenTTL":""}`: 0} {
 		var m AuthMethod
 		if err := json.Unmarshal([]byte(in), &m); err != nil || m.MaxTokenTTL != want || m.Name != "m" {
-			t.Errorf("%s: %+v %v", in, m, err)
+			t.Errorf("Unmarshal(%s) = %+v, %v; want the name m and MaxTokenTTL %v", in, m, err, want)
 		}
 		text, err := json.Marshal(&m)
 		if has := strings.Contains(string(text), `"MaxTokenTTL":"`+want.String()+`"`); err != nil || has != (want != 0) {
-			t.Errorf("%s %v", text, err)
+			t.Errorf("Marshal = %s, %v; want MaxTokenTTL %v, omitted if zero", text, err, want)
 		}
 	}
 	for _, in := range []string{`{"MaxTokenTTL":"x"}`, `{"MaxTokenTTL":true}`, `{"Name":1}`} {

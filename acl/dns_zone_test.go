@@ -53,7 +53,7 @@ func TestZoneRules(t *testing.T) {
 		`dns_zone "b" { policy = "list" }`:    `Invalid dns_zone policy: "list"`,
 	} {
 		if _, err := acl.Parse(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Parse(%q) = %v, want an error with %q", text, err, want)
 		}
 	}
 }

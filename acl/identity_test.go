@@ -13,7 +13,7 @@ func TestSynthetic(t *testing.T) {
 	node := acl.NodeIdentity{NodeName: "n1", Datacenter: "dc1"}
 	for _, p := range []*acl.Policy{service.Policy(), node.Policy()} {
 		if _, err := acl.Parse(p.Rules); err != nil {
-			t.Errorf("%s: %v", p.Description, err)
+			t.Errorf("parsing the rules of %q failed: %v", p.Description, err)
 		}
 	}
 	if got, want := node.Policy().Name,
@@ -30,7 +30,7 @@ func TestSynthetic(t *testing.T) {
 		}
 		r, err := acl.Parse(g.Policy().Rules)
 		if err != nil {
-			t.Errorf("%s: %v", template.TemplateName, err)
+			t.Errorf("parsing the rules of template %s failed: %v", template.TemplateName, err)
 			continue
 		}
 		if a := acl.NewAuthorizer(r, acl.Options{}); !a.Allowed(acl.Service, "x", acl.Read) {

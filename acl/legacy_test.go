@@ -20,7 +20,7 @@ service_prefix "web" {
 }
 `
 	if err != nil || got != want {
-		t.Errorf("%s %v", got, err)
+		t.Errorf("translated rules = %s, %v; want %s", got, err, want)
 	}
 	if again, err := Translate(got); err != nil || again != got {
 		t.Errorf("what is translated changes: %s %v", again, err)

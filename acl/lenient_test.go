@@ -30,7 +30,7 @@ func TestRulesThatConsulAccepts(t *testing.T) {
 	} {
 		got, err := Parse(c.text)
 		if err != nil {
-			t.Errorf("%s: %v", c.text, err)
+			t.Errorf("Parse(%q) failed: %v", c.text, err)
 			continue
 		}
 		if warnings := fmt.Sprint(got.Warnings); !got.Lenient || !strings.Contains(warnings, c.warning) || (c.warning == "" && warnings != "[]") {

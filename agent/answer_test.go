@@ -14,6 +14,6 @@ func TestContentHash(t *testing.T) {
 		Weights: catalog.DefaultWeights, Datacenter: "dc1",
 	})
 	if err != nil || got != "1d5d568c14309fa8" {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("content hash = %s, %v; want 1d5d568c14309fa8", got, err)
 	}
 }

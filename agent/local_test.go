@@ -291,7 +291,7 @@ func TestReregistration(t *testing.T) {
 		l.service(`{"Name":"web","Checks":[{"CheckID":"b","TTL":"2h","Status":"passing"}]}`)
 		l.check(`{"ID":"n","Name":"n","TTL":"1h","Status":"passing"}`)
 		if b, n := l.Checks()["b"], l.Checks()["n"]; b.Status != catalog.Warning || n.Status != catalog.Passing || n.Output != "" {
-			t.Errorf("b %+v, n %+v", b, n)
+			t.Errorf("check b = %+v, check n = %+v; want b warning, and n passing without output", b, n)
 		}
 		// replace-existing-checks removes the checks that are not in the request,
 		// except maintenance.
@@ -354,7 +354,7 @@ func TestMaintenanceTokens(t *testing.T) {
 				t.Error(err)
 			}
 			if got := s.take(); len(got) != 1 || !strings.HasSuffix(got[0], " register _service_maintenance:"+id+"=critical token:"+token) {
-				t.Errorf("%s: %q", id, got)
+				t.Errorf("calls for %s = %q, want one registration of a critical maintenance check with token %q", id, got, token)
 			}
 		}
 		if err := l.EnableNodeMaintenance(t.Context(), ""); err != nil {
@@ -394,7 +394,7 @@ func TestMaintenance(t *testing.T) {
 		want(t, "catalog", s.holds(), "service web", "check _node_maintenance=critical", "check _service_maintenance:web=critical")
 		if c := l.Checks()["_node_maintenance"]; c.Name != "Node Maintenance Mode" ||
 			c.Notes != "Maintenance mode is enabled for this node, but no reason was provided. This is a default message." {
-			t.Errorf("%+v", c)
+			t.Errorf("node maintenance check = %+v, want the default name and notes", c)
 		}
 		do(l.DisableServiceMaintenance(context.Background(), "web"))
 		do(l.DisableServiceMaintenance(context.Background(), "web"))
@@ -402,7 +402,7 @@ func TestMaintenance(t *testing.T) {
 		do(l.EnableServiceMaintenance(context.Background(), "web", ""))
 		if c := l.Checks()["_service_maintenance:web"]; c.Notes != "Maintenance mode is enabled for this service, "+
 			"but no reason was provided. This is a default message." {
-			t.Errorf("%+v", c)
+			t.Errorf("service maintenance check = %+v, want the default notes", c)
 		}
 		do(l.DisableServiceMaintenance(context.Background(), "web"))
 		time.Sleep(time.Second)

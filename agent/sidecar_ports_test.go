@@ -49,7 +49,8 @@ func TestSidecarKnowsNamedPorts(t *testing.T) {
 			_ = l.Close()
 			if err != nil || proxy.own.Named("admin").Port != step.want || !slices.Equal(info.DestinationPorts, proxy.own) ||
 				proxy.upstreams[1].Port != "raft" {
-				t.Fatalf("%+v: %+v, %+v, %v", step, proxy, info, err)
+				t.Fatalf("step %+v: proxy = %+v, Service = %+v, %v; want the step's admin port, equal destination ports and upstream port raft",
+					step, proxy, info, err)
 			}
 			hashes = append(hashes, info.ContentHash)
 		}

@@ -112,7 +112,7 @@ func TestRefusalIsTheAnswer(t *testing.T) {
 		} {
 			err := register(body)
 			if _, ok := errors.AsType[*RefusedError](err); !ok || fault.Of(err) != kind {
-				t.Errorf("%s: %v", body, err)
+				t.Errorf("register(%s) = %v, want a RefusedError of kind %v", body, err, kind)
 			}
 			if got := l.Services()["web"]; got == nil || got.Port != before.Port || len(l.Services()) != 1 {
 				t.Errorf("%s: the agent has %+v", body, l.Services())

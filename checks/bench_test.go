@@ -106,7 +106,7 @@ func BenchmarkProbe(b *testing.B) {
 				status, output := c.probe(ctx)
 				cancel()
 				if status != catalog.Passing && !strings.Contains(output, "404") {
-					b.Fatalf("%s %q", status, output)
+					b.Fatalf("probe = %s, %q; want passing or a 404", status, output)
 				}
 			}
 			b.ReportMetric(float64(cpu(b)-before)/float64(b.N)/1000, "cpu-us/op")

@@ -222,7 +222,7 @@ func TestDockerOverTCP(t *testing.T) {
 	t.Cleanup(plain.Close)
 	host := "tcp://" + plain.Listener.Addr().String()
 	if status, output := probeDocker(t, Docker{Host: host}, def); status != catalog.Passing {
-		t.Errorf("%s %q", status, output)
+		t.Errorf("Docker probe over TCP = %s, %q; want passing", status, output)
 	}
 	secure := httptest.NewTLSServer(&fakeEngine{})
 	t.Cleanup(secure.Close)
@@ -243,7 +243,7 @@ func TestDockerOverTCP(t *testing.T) {
 	t.Setenv("DOCKER_TLS_VERIFY", "1")
 	t.Setenv("DOCKER_CERT_PATH", dir)
 	if status, output := probeDocker(t, Docker{}, def); status != catalog.Passing {
-		t.Errorf("%s %q", status, output)
+		t.Errorf("Docker probe with DOCKER_CERT_PATH = %s, %q; want passing", status, output)
 	}
 	t.Setenv("DOCKER_TLS_VERIFY", "")
 	if status, output := probeDocker(t, Docker{}, def); status != catalog.Critical || !strings.Contains(output, "400 Bad Request") {

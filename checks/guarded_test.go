@@ -49,7 +49,7 @@ func TestGuardedSendsNothingToRefusedAddresses(t *testing.T) {
 		{Definition: catalog.CheckDefinition{HTTP: "https://" + addr}},
 	} {
 		if r := Guarded(t.Context(), &task, onlyTo(redirecting.Listener.Addr())); r != (extcheck.Result{Output: "refused by the test"}) {
-			t.Errorf("%+v: %+v", task, r)
+			t.Errorf("Guarded(%+v) = %+v, want only the refusal as output", task, r)
 		}
 	}
 	redirected := &extcheck.Task{Definition: catalog.CheckDefinition{HTTP: redirecting.URL}}
@@ -127,7 +127,7 @@ func TestURLStaysSecret(t *testing.T) {
 	for _, url := range []string{"http://u:s3cret%zz@db/", "http://u:s3cret/x@db/", "ftp://u:s3cret@db/", "http://db:0/?s3cret", "http://d b/?s3cret"} {
 		r := Guarded(t.Context(), &extcheck.Task{Definition: catalog.CheckDefinition{HTTP: url}}, onlyTo())
 		if !strings.Contains(r.Output, "HTTP") || strings.Contains(r.Output, "s3cret") {
-			t.Errorf("%s: %s", url, r.Output)
+			t.Errorf("Guarded(%s) has output %q, want it to mention HTTP and hide the secret", url, r.Output)
 		}
 	}
 }
@@ -154,6 +154,6 @@ func TestGuardedVerifiesAndPresentsNoCertificate(t *testing.T) {
 func TestGuardedPing(t *testing.T) {
 	allowed := onlyTo(net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:" + unusedPort)))
 	if r := Guarded(t.Context(), &extcheck.Task{Ping: "127.0.0.1"}, allowed); r.Status != catalog.Passing {
-		t.Errorf("%+v", r)
+		t.Errorf("Guarded ping of an allowed address = %+v, want passing", r)
 	}
 }

@@ -171,12 +171,12 @@ func TestMutualTLS(t *testing.T) {
 					status, output := prepared(t, def, tt.own)()
 					if !tt.in {
 						if status != catalog.Critical || !strings.Contains(output, tt.expected) {
-							t.Errorf("%s %q", status, output)
+							t.Errorf("probe = %s, %q; want critical with %q", status, output, tt.expected)
 						}
 						return
 					}
 					if status != catalog.Passing {
-						t.Fatalf("%s %q", status, output)
+						t.Fatalf("probe = %s, %q; want passing", status, output)
 					}
 					if got, want := <-callers, (caller{serial(t, ours.part.CertFile), tt.sni}); got != want {
 						t.Errorf("let in %+v, want %+v", got, want)
@@ -205,7 +205,7 @@ func TestNewCertificates(t *testing.T) {
 		shown := func(callers <-chan caller, probe func() (catalog.Status, string)) string {
 			t.Helper()
 			if status, output := probe(); status != catalog.Passing {
-				t.Fatalf("%s: %s %q", kind, status, output)
+				t.Fatalf("%s probe = %s, %q; want passing", kind, status, output)
 			}
 			return (<-callers).serial
 		}

@@ -235,7 +235,7 @@ func TestScriptTimeoutKillsTheGroup(t *testing.T) {
 		Timeout: 300 * time.Millisecond}
 	status, output := probeOnce(t, d, 4096)
 	if status != catalog.Critical || output != "Timed out (300ms) running check\n\nbefore\n" {
-		t.Errorf("%s %q", status, output)
+		t.Errorf("probe = %s, %q; want critical with the timeout and the output before it", status, output)
 	}
 	if err := pipe.SetReadDeadline(time.Now().Add(time.Minute)); err != nil { // limits the wait of a failing test
 		t.Fatal(err)

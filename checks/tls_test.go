@@ -130,7 +130,7 @@ func TestRedirectsToOtherSchemes(t *testing.T) {
 	for url, key := range map[string]string{up.URL: "k", down.URL: ""} {
 		status, output := probeOnce(t, &definition.Check{HTTP: url, TLSSkipVerify: true, Header: map[string][]string{"X-Key": {"k"}}}, 4096)
 		if status != catalog.Passing {
-			t.Fatalf("%s: %s %s", url, status, output)
+			t.Fatalf("probe of %s = %s, %q; want passing", url, status, output)
 		}
 		if sent := <-got; sent != key {
 			t.Errorf("%s: the header arrived as %q, want %q", url, sent, key)
@@ -169,7 +169,7 @@ func TestOutputMaxSize(t *testing.T) {
 	for _, tt := range []struct{ agent, check, want int }{{0, 0, 4096}, {100, 0, 100}, {100, 10, 10}, {100, 1000, 100}, {0, 5000, 4096}} {
 		r := newTestRunner(t, newRecord(), func(c *Config, _ *Deps) { c.OutputMaxSize = tt.agent })
 		if got := r.maxSize(&definition.Check{OutputMaxSize: tt.check}); got != tt.want {
-			t.Errorf("%+v: %d", tt, got)
+			t.Errorf("%+v: maxSize = %d, want %d", tt, got, tt.want)
 		}
 	}
 	sink := newRecord()

@@ -33,6 +33,6 @@ func TestUntrustedFollowsNoRedirect(t *testing.T) {
 	defer s.Close()
 	status, output := prepared(t, definition.Check{HTTP: s.URL + "/health?key=secret", Untrusted: true}, nil)()
 	if status != catalog.Critical || !strings.Contains(output, "/health: 302") || strings.Contains(output, "secret") {
-		t.Errorf("%s %s", status, output)
+		t.Errorf("untrusted probe = %s, %q; want critical with status 302 and without the secret", status, output)
 	}
 }

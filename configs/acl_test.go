@@ -27,7 +27,7 @@ func TestOlderACLKeys(t *testing.T) {
 	// Today's keys override the older ones in any order of the files.
 	for _, args := range [][]string{{"-config-file=a.json", "-config-file=off.hcl"}, {"-config-file=off.hcl", "-config-file=a.json"}} {
 		if s, _ := mustLoad(t, args...); s.ACL.Enabled || s.ACL.TokenReplication {
-			t.Errorf("%q: %+v", args, s.ACL)
+			t.Errorf("Load(%q) gave ACL settings %+v, want ACLs and token replication off", args, s.ACL)
 		}
 	}
 }
@@ -51,7 +51,7 @@ acl {
 		t.Errorf("warnings %q", warnings)
 	}
 	if want := (Tokens{"m", "r", "a", "u", "n", "p", "c"}); s.ACL.Tokens != want || !s.ACL.TokenPersistence || s.ACL.TokenTTL != time.Second {
-		t.Errorf("%+v", s.ACL)
+		t.Errorf("ACL settings = %+v, want tokens %+v, persistence and a token TTL of 1s", s.ACL, want)
 	}
 	_, warnings = mustLoad(t, "-config-file=b.hcl")
 	if got := strings.Join(warnings, "|"); !strings.Contains(got, "no effect unless acl.enabled is true") || strings.Contains(got, "secret-u") {

@@ -31,7 +31,7 @@ func TestContainersKeys(t *testing.T) {
 		`containers { token = "t\n" }`:                   ":1:14: containers.token contains a newline",
 	} {
 		if _, _, err := Load([]string{"-data-dir=d", "-hcl", hcl}, testHost()); err == nil || !strings.Contains(err.Error(), text) {
-			t.Errorf("%s: %v", hcl, err)
+			t.Errorf("Load(%s) = %v, want an error with %q", hcl, err, text)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func TestExamplesOfTheDocs(t *testing.T) {
 			host.Systemd.RunDir = "/" // so that the test runs without systemd
 			s, _, err := Load([]string{"-data-dir=x", "-config-file=" + name}, host)
 			if err != nil {
-				t.Errorf("%s\n%v", src, err)
+				t.Errorf("Load failed for\n%s\n%v", src, err)
 				continue
 			}
 			all := slices.Clone(s.Definitions.Checks)

@@ -64,7 +64,7 @@ func TestPrivateClients(t *testing.T) {
 	for hcl, want := range map[string]bool{``: false, `dns_config { limit_exempt = ["127.0.0.1"] }`: true} {
 		s, _ := mustLoad(t, "-data-dir=x", "-client=127.0.0.1", "-hcl", hcl)
 		if g := s.DNS.Guard; g.CapPrivate != want || g.Cookies != "public" {
-			t.Errorf("%q: %+v", hcl, g)
+			t.Errorf("Load(%q) gave guard %+v, want CapPrivate %v and public cookies", hcl, g, want)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func TestClusterMistakes(t *testing.T) {
 		`identity_dir = "i" encrypt_verify_incoming = false`:      "identity_dir needs encrypted gossip",
 	} {
 		if _, _, err := Load([]string{"-data-dir=d", "-hcl", text}, testHost()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Load(%s) = %v, want an error with %q", text, err, want)
 		}
 	}
 	if _, _, err := Load([]string{"-dev", "-hcl", `advertise_reconnect_timeout = "15m"`}, testHost()); err == nil {

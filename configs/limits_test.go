@@ -33,18 +33,18 @@ audit {
 		t.Errorf("warnings %q", warnings)
 	}
 	if got := s.HTTP.AllowedHosts; !reflect.DeepEqual(got, []string{"consul.example.com", "*.lab.example", "*"}) || !s.HTTP.NoCache {
-		t.Errorf("%+v", s.HTTP)
+		t.Errorf("HTTP settings = %+v, want the three allowed hosts and NoCache", s.HTTP)
 	}
 	want := RequestLimits{"enforcing", 100, 20.5, 10, 0}
 	if s.Limits.Requests != want || s.Limits.RPCRate != 12.5 || s.Limits.RPCMaxBurst != 3 {
-		t.Errorf("%+v", s.Limits)
+		t.Errorf("limits = %+v, want requests %+v, RPC rate 12.5 and burst 3", s.Limits, want)
 	}
 	audit := Audit{true, []AuditSink{
 		{"My sink", "/tmp/audit.json", 0o600, 24 * time.Hour, 25165824, 15},
 		{"other", "/tmp/b.json", 0o640, 0, 100, 0},
 	}}
 	if !reflect.DeepEqual(s.Audit, audit) {
-		t.Errorf("%+v", s.Audit)
+		t.Errorf("audit sinks = %+v, want %+v", s.Audit, audit)
 	}
 }
 

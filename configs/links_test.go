@@ -29,7 +29,7 @@ func TestLinks(t *testing.T) {
 		`advertise_addr_wan = "` + strings.Repeat("a.", 50) + `com"`:      "the maximum is 100",
 	} {
 		if _, _, err := Load([]string{"-data-dir=d", "-hcl", text}, testHost()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Load(%s) = %v, want an error with %q", text, err, want)
 		}
 	}
 }

@@ -204,13 +204,13 @@ func TestTelemetryKeys(t *testing.T) {
 		Statsite: "10.0.0.1:9125", Dogstatsd: "[::1]:8125", DogstatsdTags: []string{"a:b"}, HostMetrics: true,
 	}
 	if !reflect.DeepEqual(s.Telemetry, want) || strings.Contains(strings.Join(warnings, " "), "telemetry") {
-		t.Errorf("%+v, %v", s.Telemetry, warnings)
+		t.Errorf("telemetry = %+v with warnings %v, want %+v and no warning about it", s.Telemetry, warnings, want)
 	}
 	for _, key := range []string{"statsd_address", "statsite_address", "dogstatsd_addr"} {
 		write(t, map[string]string{"bad.hcl": "data_dir = \"d\"\ntelemetry { " + key + " = \"host:port:x\" }"})
 		if _, _, err := Load([]string{"-config-file=bad.hcl"}, SystemHost()); err == nil ||
 			!strings.Contains(err.Error(), "bad.hcl:2:") || !strings.Contains(err.Error(), key) {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("Load with an invalid %s = %v, want an error that names the key and bad.hcl:2", key, err)
 		}
 	}
 }
@@ -402,7 +402,7 @@ func TestValidate(t *testing.T) {
 	} {
 		_, warnings, err := Validate([]string{tt.path}, "", none)
 		if err != nil {
-			t.Errorf("%s: %v", tt.path, err)
+			t.Errorf("Validate(%s) failed: %v", tt.path, err)
 		}
 		if !strings.Contains(strings.Join(warnings, "\n"), tt.warning) {
 			t.Errorf("%s: warnings %q lack %q", tt.path, warnings, tt.warning)
@@ -440,7 +440,7 @@ func TestTLSAndGossip(t *testing.T) {
 		`encrypt = "AAAA"`:                                          "encrypt has invalid key: it has 3 bytes",
 	} {
 		if _, _, err := Load([]string{"-data-dir=d", "-hcl", text}, testHost()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Load(%s) = %v, want an error with %q", text, err, want)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func TestObserve(t *testing.T) {
 	} {
 		s, _ := mustLoad(t, "-data-dir=x", "-hcl", "dns_config { "+tt.hcl+" }")
 		if s.DNS.Observe != tt.want {
-			t.Errorf("%s: %+v", tt.hcl, s.DNS.Observe)
+			t.Errorf("Load(%s) gave %+v, want %+v", tt.hcl, s.DNS.Observe, tt.want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestPortConflictHasItsPlace(t *testing.T) {
 	for _, ports := range []string{"dns = 8500", "http = 8600"} {
 		_, _, err := Load([]string{"-data-dir=" + t.TempDir(), "-hcl=ports { " + ports + " }"}, testHost())
 		if !strings.HasPrefix(fmt.Sprint(err), "flags-0.hcl:1:9: HTTP address") {
-			t.Errorf("%s: %v", ports, err)
+			t.Errorf("Load with ports { %s } = %v, want a conflict of the HTTP address at flags-0.hcl:1:9", ports, err)
 		}
 	}
 }

@@ -81,7 +81,7 @@ func TestTolerated(t *testing.T) {
 		got := strings.Join(warnings, "\n")
 		switch {
 		case err != nil:
-			t.Errorf("%s: %v", tt.src, err)
+			t.Errorf("Load(%s) failed: %v", tt.src, err)
 		case tt.warning == "" && got != "", !strings.Contains(got, tt.warning), tt.warning != "" && !strings.Contains(got, "flags-0.hcl:"):
 			t.Errorf("%s: warnings\n%s\nwant %s", tt.src, got, tt.warning)
 		case tt.is != nil && !tt.is(s):
@@ -178,7 +178,7 @@ func TestTextForms(t *testing.T) {
 		write(t, map[string]string{"x.hcl": saved})
 		s, _ := mustLoad(t, "-data-dir=x", "-config-file=x.hcl")
 		if s.Node.Name != "zoe" || s.Node.Meta["owner"] != "Zoë" {
-			t.Errorf("%s: %+v", name, s.Node)
+			t.Errorf("%s: Load gave node %+v, want the name zoe and the owner Zoë", name, s.Node)
 		}
 	}
 }

@@ -26,7 +26,7 @@ ui_config {
 	want := metricsproxy.Config{Base: "http://prometheus:9090/prom", Paths: []string{"/api/v1/query_range", "/api/v1/query"},
 		Header: map[string][]string{"X-Scope-Orgid": {"a", "b"}, "Authorization": {"Bearer x"}}}
 	if !reflect.DeepEqual(s.HTTP.Metrics, want) || s.HTTP.Pages.Dashboard != "https://grafana.example.com/d/x?var-service={{Service.Name}}" {
-		t.Errorf("%+v %s", s.HTTP.Metrics, s.HTTP.Pages.Dashboard)
+		t.Errorf("metrics proxy = %+v, dashboard = %s; want %+v and the configured dashboard", s.HTTP.Metrics, s.HTTP.Pages.Dashboard, want)
 	}
 	for _, tt := range []struct {
 		text, paths, warning string
@@ -43,7 +43,7 @@ ui_config {
 	} {
 		s, warnings := mustLoad(t, "-data-dir=d", "-hcl=ui_config { "+tt.text+" }")
 		if got := strings.Join(s.HTTP.Metrics.Paths, " "); got != tt.paths {
-			t.Errorf("%s: %q", tt.text, got)
+			t.Errorf("Load(%s) gave paths %q, want %q", tt.text, got, tt.paths)
 		}
 		if all := strings.Join(warnings, "\n"); (all == "") != (tt.warning == "") || !strings.Contains(all, tt.warning) {
 			t.Errorf("%s: warnings %q", tt.text, all)

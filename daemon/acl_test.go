@@ -115,10 +115,10 @@ func TestACLOfficialClient(t *testing.T) {
 	}
 	policy.Description = "d"
 	if policy, _, err = c.PolicyUpdate(policy, nil); err != nil || policy.Description != "d" {
-		t.Fatalf("%+v, %v", policy, err)
+		t.Fatalf("PolicyUpdate = %+v, %v; want description d", policy, err)
 	}
 	if p, _, err := c.PolicyReadByName("p", nil); err != nil || p.ID != policy.ID {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("PolicyReadByName = %+v, %v; want ID %s", p, err, policy.ID)
 	}
 	if all := good2(c.PolicyList(nil))(t); len(all) != 3 {
 		t.Errorf("%d policies", len(all))
@@ -128,7 +128,7 @@ func TestACLOfficialClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r, _, err := c.RoleReadByName("r", nil); err != nil || r.ID != role.ID || r.Policies[0].ID != policy.ID {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("RoleReadByName = %+v, %v; want ID %s with policy %s", r, err, role.ID, policy.ID)
 	}
 	token, _, err := c.TokenCreate(&api.ACLToken{Roles: []*api.ACLLink{{ID: role.ID}}, ServiceIdentities: []*api.ACLServiceIdentity{{ServiceName: "web"}}}, nil)
 	if err != nil {
@@ -136,11 +136,11 @@ func TestACLOfficialClient(t *testing.T) {
 	}
 	if x, _, err := c.TokenReadExpanded(token.AccessorID, nil); err != nil ||
 		len(x.ExpandedRoles) != 1 || len(x.ExpandedPolicies) != 2 || x.AgentACLDefaultPolicy != "deny" {
-		t.Errorf("%+v, %v", x, err)
+		t.Errorf("TokenReadExpanded = %+v, %v; want 1 role, 2 policies and the default policy deny", x, err)
 	}
 	other, _, err := c.TokenClone(token.AccessorID, "another", nil)
 	if err != nil || other.SecretID == token.SecretID || other.Roles[0].ID != role.ID {
-		t.Errorf("%+v, %v", other, err)
+		t.Errorf("TokenClone = %+v, %v; want a new secret and the same role", other, err)
 	}
 	if _, err := c.TokenDelete(other.AccessorID, nil); err != nil {
 		t.Error(err)
@@ -151,7 +151,7 @@ func TestACLOfficialClient(t *testing.T) {
 		t.Errorf("%d tokens", len(all))
 	}
 	if r, _, err := c.Replication(nil); err != nil || r.Enabled {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("Replication = %+v, %v; want it disabled", r, err)
 	}
 	if _, err := c.RoleDelete(role.ID, nil); err != nil {
 		t.Error(err)

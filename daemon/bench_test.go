@@ -48,7 +48,7 @@ func scale(b *testing.B) {
 					reg.Checks = api.HealthChecks{{CheckID: "c-" + reg.Service.ID, Name: "alive", ServiceID: reg.Service.ID, Status: api.HealthPassing}}
 				}
 				if _, err := p.client.Catalog().Register(reg, nil); err != nil {
-					b.Errorf("%s: %v", name, err)
+					b.Errorf("registering %s failed: %v", name, err)
 					return
 				}
 			}

@@ -54,7 +54,7 @@ func TestHugeBodies(t *testing.T) {
 		if err != nil {
 			// The response can be lost if the agent closes the connection while the client sends.
 			if !strings.Contains(err.Error(), "connection reset") && !strings.Contains(err.Error(), "broken pipe") {
-				t.Errorf("%s %s: %v", method, path, err)
+				t.Errorf("%s %s failed with %v, want a reply or a closed connection", method, path, err)
 			}
 			return
 		}
@@ -62,7 +62,7 @@ func TestHugeBodies(t *testing.T) {
 		// A snapshot may have any size, so an invalid one gets the usual status 500.
 		noArchive := path == "/v1/snapshot" && r.StatusCode == http.StatusInternalServerError
 		if r.StatusCode != http.StatusRequestEntityTooLarge && r.StatusCode != http.StatusBadRequest && !noArchive {
-			t.Errorf("%s %s: %s", method, path, r.Status)
+			t.Errorf("%s %s = %s, want 413 or 400", method, path, r.Status)
 			return
 		}
 		refused++

@@ -302,7 +302,7 @@ func TestAuditEndToEnd(t *testing.T) {
 					continue // the agent is still writing this line
 				}
 				if err := json.Unmarshal([]byte(line), &e); err != nil {
-					t.Fatalf("%s: %v", line, err)
+					t.Fatalf("decoding the line %s failed: %v", line, err)
 				}
 				all = append(all, e)
 			}

@@ -260,10 +260,10 @@ func checkMembershipCalls(t *testing.T, m *wire.Mux, server string, denied bool)
 		t.Errorf("Raft.Leave: %v, want denied = %t", err, denied)
 	}
 	if _, err := rpc.Call(t.Context(), c, rpc.PoolPing, &rpc.PingRequest{}); errors.Is(err, fault.Denied) != denied {
-		t.Errorf("%s: %v", rpc.PoolPing.Name, err)
+		t.Errorf("calling %s = %v, want denied: %t", rpc.PoolPing.Name, err, denied)
 	}
 	if _, err := rpc.Call(t.Context(), c, rpc.PoolConnected, &rpc.ConnectedRequest{}); errors.Is(err, fault.Denied) != denied {
-		t.Errorf("%s: %v", rpc.PoolConnected.Name, err)
+		t.Errorf("calling %s = %v, want denied: %t", rpc.PoolConnected.Name, err, denied)
 	}
 	if _, err := rpc.Call(t.Context(), c, rpc.RaftDemote, &rpc.RaftDemoteRequest{}); errors.Is(err, fault.Denied) != denied {
 		t.Errorf("Raft.Demote: %v, want denied = %t", err, denied)

@@ -28,7 +28,7 @@ func TestKeysOfDatacenter(t *testing.T) {
 		"default": {Datacenter: "dc2"}, "consistent": {Datacenter: "dc2", RequireConsistent: true}, "stale": {Datacenter: "dc2", AllowStale: true},
 	} {
 		if e, _, err := kv.Get("a/b", q); err != nil || e == nil || string(e.Value) != "v" || e.Flags != 7 {
-			t.Errorf("%s: %v, %v", name, e, err)
+			t.Errorf("%s: Get(a/b) = %v, %v; want value v with flags 7", name, e, err)
 		}
 		if names, _, err := kv.Keys("a/", "", q); err != nil || len(names) != 1 {
 			t.Errorf("%s: names %v, %v", name, names, err)

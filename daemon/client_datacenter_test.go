@@ -178,10 +178,10 @@ func walkConfig(t *testing.T, one, two *node, r *api.QueryOptions, w *api.WriteO
 	}
 	e, _, err := c.Get(api.ServiceDefaults, "db", r)
 	if err != nil || e.(*api.ServiceConfigEntry).Protocol != "http" {
-		t.Fatalf("%+v, %v", e, err)
+		t.Fatalf("Get of the service defaults = %+v, %v; want protocol http", e, err)
 	}
 	if list, _, err := c.List(api.ServiceDefaults, r); err != nil || len(list) != 1 {
-		t.Errorf("%v, %v", list, err)
+		t.Errorf("List of the service defaults = %v, %v; want one entry", list, err)
 	}
 	if here, _, err := c.List(api.ServiceDefaults, nil); err != nil || len(here) != 0 {
 		t.Errorf("dc1 has %v, %v", here, err)

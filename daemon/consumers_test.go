@@ -376,7 +376,7 @@ func TestRegistratorLike(t *testing.T) {
 				ID: "host:" + form + ":80", Name: form, Port: 80, Address: "172.17.0.2", Tags: []string{"c1"}, Check: check,
 			}
 			if err := a.ServiceRegister(r); err != nil {
-				t.Fatalf("%s: %v", form, err)
+				t.Fatalf("%s: ServiceRegister failed: %v", form, err)
 			}
 		}
 	}
@@ -508,7 +508,7 @@ func TestPrometheusLike(t *testing.T) {
 		defer r.Body.Close()
 		body, err := io.ReadAll(r.Body)
 		if err != nil || r.StatusCode != http.StatusOK {
-			t.Fatalf("%s: %s %s %v", path, r.Status, body, err)
+			t.Fatalf("request for %s = %s, %s, %v; want 200", path, r.Status, body, err)
 		}
 		index, err := strconv.ParseUint(r.Header.Get("X-Consul-Index"), 10, 64)
 		if err != nil || index == 0 || r.Header.Get("X-Consul-Knownleader") != "true" || r.Header.Get("X-Consul-Lastcontact") == "" {

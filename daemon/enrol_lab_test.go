@@ -148,7 +148,7 @@ func (f *fleet) eventually(what string, check func() error) {
 		}
 		if time.Now().After(end) {
 			f.printLogs()
-			f.t.Fatalf("%s: %v", what, err)
+			f.t.Fatalf("timed out waiting for %s: %v", what, err)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestFederationOverviewOfLagAndLostLeader(t *testing.T) {
 		// dc2 cannot check tokens at first, so a server may have turned to a relay, where it stays.
 		if !strings.HasPrefix(got, "dc1 ok local, dc2 ok ") || out.Datacenters[1].Replication.Lag < time.Minute || len(out.Problems) != 1 ||
 			!strings.HasPrefix(out.Problems[0].String(), "dc2: replication of ACL policies, ACL roles from dc1 fails") {
-			s.t.Errorf("%s: %+v", got, out)
+			s.t.Errorf("overview = %s, %+v; want both datacenters ok, a lag of a minute or more and one replication problem", got, out)
 		}
 		s.net.Isolate(s.nodes["1s1"].ip)
 		s.net.Isolate(s.nodes["1s3"].ip)

@@ -315,7 +315,7 @@ func TestHostile(t *testing.T) {
 			t.Errorf("%s: %d of %d files open", attack.name, f.files, limit)
 		}
 		if *hostileFull && f.p99 > 100*time.Millisecond {
-			t.Errorf("%s: p99 %v", attack.name, f.p99)
+			t.Errorf("%s: p99 latency = %v, want at most 100ms", attack.name, f.p99)
 		}
 	}
 	if text, err := os.ReadFile(p.LogFile()); err != nil || strings.Contains(string(text), "too many open files") {

@@ -41,7 +41,7 @@ func (c *cluster) succeed(what string, step func() error) {
 	c.t.Helper()
 	var err error
 	if !c.await(time.Minute, func() bool { err = step(); return err == nil }) {
-		c.t.Fatalf("%s: %v", what, err)
+		c.t.Fatalf("%s did not succeed within a minute: %v", what, err)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestLeavesOutliveServers(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(c1.dir, "certificates", "*"))
 		for _, file := range files {
 			if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
-				t.Errorf("%s: %v, %v", file, info, err)
+				t.Errorf("Stat(%s) = %v, %v; want mode 0600", file, info, err)
 			}
 		}
 	})

@@ -23,11 +23,11 @@ func TestKeys(t *testing.T) {
 	}
 	for _, key := range []string{"a", "dir/", "a b?c#d%e", "ünï/ćode", "a\x00b", "x\xff\xfe", ".hidden", "a=b&c", strings.Repeat("k", 4000)} {
 		if _, err := kv.Put(&api.KVPair{Key: key, Value: []byte(key), Flags: 1 << 63}, nil); err != nil {
-			t.Fatalf("%q: %v", key, err)
+			t.Fatalf("Put(%q) failed: %v", key, err)
 		}
 		p, _, err := kv.Get(key, nil)
 		if err != nil || p == nil || (p.Key != key && !strings.Contains(key, "\xff")) || string(p.Value) != key || p.Flags != 1<<63 {
-			t.Errorf("%q: %+v %v", key, p, err)
+			t.Errorf("Get(%q) = %+v, %v; want the key, value and flags that were put", key, p, err)
 		}
 	}
 	for path, key := range map[string]string{"%2Flead": "/lead", "a%2F%2Fb": "a//b", "%2e%2e%2Fup": "../up", "p%2Bq+r": "p+q+r"} {
@@ -211,7 +211,7 @@ func TestLeaderElection(t *testing.T) {
 	}
 	p, meta, err := n.client.KV().Get("leader", &api.QueryOptions{RequireConsistent: true})
 	if err != nil || p.Session != one || p.LockIndex != 1 {
-		t.Fatalf("%+v %v", p, err)
+		t.Fatalf("Get(leader) = %+v, %v; want session %s and lock index 1", p, err, one)
 	}
 	if e, _, err := n.client.Session().Renew(one, nil); err != nil || e == nil || e.ID != one {
 		t.Errorf("renew: %v %v", e, err)
@@ -246,7 +246,7 @@ func TestEvents(t *testing.T) {
 	}
 	_, meta, err := ev.List("deploy", nil)
 	if err != nil || meta.LastIndex == 0 {
-		t.Fatalf("%v %v", meta, err)
+		t.Fatalf("List of events = %v, %v; want an index above 0", meta, err)
 	}
 	type result struct {
 		events []*api.UserEvent

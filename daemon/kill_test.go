@@ -157,7 +157,7 @@ raft_trailing_logs = 5000`)
 				if _, err := p.client.Catalog().Register(&api.CatalogRegistration{
 					Node: fmt.Sprintf("n%d", w), Address: fmt.Sprintf("10.0.1.%d", w), Service: &api.AgentService{Service: name, Port: 1},
 				}, nil); err != nil {
-					t.Errorf("%s: %v", name, err)
+					t.Errorf("registering %s failed: %v", name, err)
 					return
 				}
 			}
@@ -183,7 +183,7 @@ raft_trailing_logs = 5000`)
 			switch {
 			case err != nil: // the DNS listener is not open yet
 				if answered {
-					t.Errorf("%s: %v", name, err)
+					t.Errorf("query for %s failed after an earlier one was answered: %v", name, err)
 				}
 			case r.Rcode == dns.RcodeServerFailure:
 				servfails++

@@ -433,7 +433,7 @@ func TestHandoverWithoutAKind(t *testing.T) {
 		policy.Rules += `dns_zone "" { policy = "read" }`
 		insist(s, "1s1", rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: s.asRoot(), Set: policy})
 		if out := s.promoteWith("2s1", rootToken); !out.Handover {
-			s.t.Errorf("%+v", out)
+			s.t.Errorf("promotion = %+v, want a handover", out)
 		}
 		s.wantUncopied("1s1")
 	})

@@ -32,7 +32,7 @@ func TestLeaveAnswersWhatIsInFlight(t *testing.T) {
 				for !left.Load() {
 					r, _, err := c.Exchange(new(dns.Msg).SetQuestion("web.service.consul.", dns.TypeSRV), addr+":8600")
 					if err != nil || r.Rcode != dns.RcodeSuccess || len(r.Answer) != 1 {
-						t.Errorf("%s: %v, %v", network, r, err)
+						t.Errorf("query over %s = %v, %v; want NOERROR with one record", network, r, err)
 						return
 					}
 					asked[network].Add(1)

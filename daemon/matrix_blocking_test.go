@@ -233,6 +233,6 @@ func TestRevokedWhileServiceIsAwaited(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a := <-ended; a.status != http.StatusForbidden {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("the blocking query ended with %d %s, want 403", a.status, a.body)
 	}
 }

@@ -168,7 +168,7 @@ func ask[Req, Resp any](m *matrix, op rpc.Method[Req, Resp], in *Req) *Resp {
 	m.t.Helper()
 	out, err := rpc.Call(m.t.Context(), m.Caller(), op, in)
 	if err != nil {
-		m.t.Fatalf("%s: %v", op.Name, err)
+		m.t.Fatalf("calling %s failed: %v", op.Name, err)
 	}
 	return out
 }

@@ -75,7 +75,7 @@ func TestEmptyServerRefusesNoToken(t *testing.T) {
 			w := httptest.NewRecorder()
 			api.ServeHTTP(w, httptest.NewRequestWithContext(s.t.Context(), http.MethodGet, "http://localhost"+path+"?stale&token="+rootToken, nil))
 			if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), want) {
-				s.t.Errorf("%s: %d %s", path, w.Code, w.Body)
+				s.t.Errorf("GET %s = %d %s, want 200 with %s", path, w.Code, w.Body, want)
 			}
 		}
 	})

@@ -30,7 +30,7 @@ func TestNamedPorts(t *testing.T) {
 		return ok, out
 	}
 	if ok, out := txn(api.AgentService{ID: "txn", Service: "txn", Ports: want}); !ok {
-		t.Fatalf("%+v", out)
+		t.Fatalf("the transaction with ports = %+v, want success", out)
 	}
 	for _, name := range []string{"file", "http", "catalog", "txn"} {
 		var got []*api.ServiceEntry

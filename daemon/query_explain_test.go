@@ -48,7 +48,7 @@ func TestQueryExplained(t *testing.T) {
 		`{"Session":"","Service":{"ServiceMeta":{}}}`: "to query)",
 	} {
 		if _, err := n.client.Raw().Write("/v1/query/"+id, json.RawMessage(body), nil, nil); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", body, err)
+			t.Errorf("writing the query %s = %v, want an error with %q", body, err, want)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func TestQueryOfficialClient(t *testing.T) {
 	}
 	got, meta, err := queries.Get(id, nil)
 	if err != nil || len(got) != 1 || got[0].Name != "Web-B" || !slices.Equal(got[0].Service.Tags, []string{"b", "!a"}) || meta.LastIndex == 0 {
-		t.Fatalf("%+v, %v", got, err)
+		t.Fatalf("Get = %+v, %v; want one query Web-B with the tags b and !a, and an index", got, err)
 	}
 	for _, name := range []string{id, "Web-B", "web-b"} {
 		res, _, err := queries.Execute(name, nil)

@@ -29,7 +29,7 @@ func TestQueryFailsOver(t *testing.T) {
 			t.Helper()
 			var err error
 			if !c.await(time.Minute, func() bool { err = do(); return err == nil }) {
-				t.Fatalf("%s: %v", what, err)
+				t.Fatalf("%s did not succeed within a minute: %v", what, err)
 			}
 		}
 		place := func(dc, node, addr string, status catalog.Status) {

@@ -62,7 +62,7 @@ func TestTextsQuoteOnlyWhatMayBeRead(t *testing.T) {
 		record("open.example", "note", "CNAME", "note.corp.example."), record("open.example", "web", "CNAME", "web6.service.consul."),
 	} {
 		if got := n.shown(t, rootToken, request); !strings.HasPrefix(got, "200 ") {
-			t.Fatalf("%s: %s", request, got)
+			t.Fatalf("request %s = %s, want 200", request, got)
 		}
 	}
 	const resolver = `PUT config {"Kind":"service-resolver","Name":"web1"}`

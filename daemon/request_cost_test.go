@@ -51,7 +51,7 @@ func (a costAgent) send(token, method, target, body string) (status int, reply s
 	runtime.ReadMemStats(&before)
 	resp, err := http.DefaultTransport.RoundTrip(req)
 	if err != nil {
-		a.t.Fatalf("%s %.80s: %v", method, target, err)
+		a.t.Fatalf("request %s %.80s failed: %v", method, target, err)
 	}
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
@@ -130,7 +130,7 @@ func TestEveryRouteLimitsItsInput(t *testing.T) {
 	}
 	for _, path := range []string{"/v1/kv/a", "/v1/event/fire/a"} { // their bodies are not JSON
 		if status, reply := a.cheap(costToken, http.MethodPut, path, strings.Repeat("[", 100)); status != http.StatusOK {
-			t.Errorf("%s: %d %s", path, status, reply)
+			t.Errorf("PUT %s = %d %s, want 200", path, status, reply)
 		}
 	}
 }
@@ -273,7 +273,7 @@ func TestLargeRealRequests(t *testing.T) {
 		{"GET", "/v1/catalog/nodes?filter=" + url.QueryEscape(strings.ReplaceAll(numbered(`Node == "node-#"`, 1000), ",", " or ")), ""},
 	} {
 		if status, reply, _ := a.send(costToken, tt[0], tt[1], tt[2]); status >= 400 {
-			t.Errorf("%s %.40s: %d %.200s", tt[0], tt[1], status, reply)
+			t.Errorf("%s %.40s = %d %.200s, want a status below 400", tt[0], tt[1], status, reply)
 		}
 	}
 }

@@ -91,7 +91,7 @@ audit {
 		name := method + " " + path + " " + token
 		said[name] = fmt.Sprint(r.Status, r.Header, string(text))
 		if path == "/v1/agent/self" && r.StatusCode != http.StatusOK {
-			t.Errorf("%s: %s", name, said[name])
+			t.Errorf("%s = %s, want 200", name, said[name])
 		}
 	}
 	unknown := secret(99)

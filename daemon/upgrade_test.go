@@ -327,7 +327,7 @@ func (u *upgradeCluster) finish() {
 	// Now all servers support the new fields.
 	in := `{"Node":"after","Address":"10.1.1.1","Service":{"Service":"after","Locality":{"Region":"r1"}}}`
 	if status, text := u.servers[0].request(t, http.MethodPut, "/v1/catalog/register", []byte(in)); status != http.StatusOK {
-		t.Fatalf("%d %s", status, text)
+		t.Fatalf("PUT /v1/catalog/register = %d %s, want 200", status, text)
 	}
 	harness.Await(t, "the field of a service", func() bool {
 		_, text := u.servers[1].request(t, http.MethodGet, "/v1/catalog/service/after", nil)

@@ -106,7 +106,7 @@ func TestTLS(t *testing.T) {
 	for range names {
 		m, err := readFrame(c)
 		if err != nil || !m.Authoritative {
-			t.Fatalf("%v, %v", m, err)
+			t.Fatalf("readFrame = %v, %v; want an authoritative reply", m, err)
 		}
 		i := slices.Index(names, m.Question[0].Name)
 		if i < 0 {
@@ -209,17 +209,17 @@ func TestExplain(t *testing.T) {
 	}
 	if e.Kind != "service" || e.Label != "web" || e.Tag != "blue" || e.Datacenter != "dc1" || e.By != "zone" || e.Status != "NOERROR" ||
 		len(e.Views) != 1 || e.Views[0].Index != 7 || e.Views[0].Source != "the own state of this server" || !strings.Contains(e.Answer, "10.0.0.1") {
-		t.Errorf("%+v", e)
+		t.Errorf("explanation = %+v, want the service web with tag blue, answered by the zone from the server's own state at index 7", e)
 	}
 	v = verdicts(explain("web.service.consul", "A"))
 	if one := (v["n1"] == "given") != (v["n2"] == "given"); !one || !strings.Contains(v["n1"]+v["n2"], "a_record_limit") {
 		t.Error(v)
 	}
 	if e := explain("n1.node.consul", "A"); e.Kind != "node" || len(e.Views) != 1 || len(e.Instances) != 0 {
-		t.Errorf("%+v", e)
+		t.Errorf("explanation = %+v, want a node with one view and no instances", e)
 	}
 	if e := explain("example.com", "A"); e.Status != "REFUSED" || !strings.HasPrefix(e.By, "nobody") {
-		t.Errorf("%+v", e)
+		t.Errorf("explanation = %+v, want REFUSED, answered by nobody", e)
 	}
 	for _, bad := range [][2]string{{"web.service.consul", "NOPE"}, {"a..b", "A"}, {"", "A"}} {
 		if _, err := d.Explain(t.Context(), bad[0], bad[1], from); err == nil {

@@ -60,6 +60,6 @@ func TestFlattenedInstanceIsGiven(t *testing.T) {
 	s.apply(zones.Feed(zones.New(t, "shop.test", dnszone.Settings{}, "set shop.test ALIAS outside.service.consul"))...)
 	e, err := Direct{s: s.Server}.Explain(t.Context(), "shop.test", "A", s.public.addr.Addr())
 	if err != nil || len(e.Instances) != 1 || !e.Instances[0].Given {
-		t.Errorf("%+v, %v", e, err)
+		t.Errorf("Explain = %+v, %v; want one instance, which is in the answer", e, err)
 	}
 }

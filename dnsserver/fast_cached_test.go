@@ -197,7 +197,7 @@ func canonicalReply(t *testing.T, wire []byte) string {
 	}
 	var m dns.Msg
 	if err := m.Unpack(wire); err != nil {
-		t.Fatalf("%v: %x", err, wire)
+		t.Fatalf("Unpack failed: %v; message %x", err, wire)
 	}
 	if opt := m.IsEdns0(); opt != nil {
 		slices.SortStableFunc(opt.Option, func(a, b dns.EDNS0) int { return int(a.Option()) - int(b.Option()) })

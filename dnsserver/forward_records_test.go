@@ -27,7 +27,7 @@ func (r oddRecord) bytes(t *testing.T) (data []byte) {
 			b, err = []byte(part), nil
 		}
 		if err != nil {
-			t.Fatalf("%s: %v", r.what, err)
+			t.Fatalf("%s: decoding the record failed: %v", r.what, err)
 		}
 		data = append(data, b...)
 	}

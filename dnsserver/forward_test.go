@@ -253,7 +253,7 @@ func TestForward(t *testing.T) {
 	}
 	for _, q := range []uint16{dns.TypeAXFR, dns.TypeIXFR, dns.TypeTKEY, dns.TypeNone} {
 		if r, _ := askAs(t, s, question("long.example.com.", q), "127.0.0.1", true); r.Rcode != dns.RcodeNotImplemented {
-			t.Errorf("%s: %v", dns.Type(q), r)
+			t.Errorf("reply to type %s = %v, want NOTIMP", dns.Type(q), r)
 		}
 	}
 	r, _ = askAs(t, s, withEDNS(question("fail.example.com.", dns.TypeA), 1232, false), "127.0.0.1", false)
@@ -374,7 +374,7 @@ func TestOutside(t *testing.T) {
 	} {
 		a := z.Answer(t.Context(), z.Parse(name), dns.TypeA)
 		if got := a.Outside || unknownAddress(z.Parse(name), &authdns.Reply{Rcode: dns.RcodeNameError}); got != want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s is forwarded: %v, want %v", name, got, want)
 		}
 	}
 	listed := &authdns.Reply{Rcode: dns.RcodeServerFailure, Err: &view.MissingError{Listed: true}}
@@ -438,12 +438,12 @@ func TestMutualForwarders(t *testing.T) {
 		c := &dns.Client{Net: network}
 		r, _, err := c.Exchange(question("looped.example.com.", dns.TypeA), a.Addrs()[0].String())
 		if err != nil || r.Rcode != dns.RcodeServerFailure {
-			t.Errorf("%s: %v, %v", network, r, err)
+			t.Errorf("looping query over %s = %v, %v; want SERVFAIL", network, r, err)
 		}
 	}
 	for _, s := range []*Server{a, b} {
 		if st := s.Stats().Recursion; st.Sent > 20 || st.InFlight != 0 {
-			t.Errorf("%+v", st)
+			t.Errorf("recursion statistics = %+v, want at most 20 sent and none in flight", st)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func TestNamedPorts(t *testing.T) {
 		e, err := Direct{s: f.s}.Explain(t.Context(), "pg.service.admin.port.consul", "SRV", local)
 		if err != nil || e.PortName != "admin" || e.Instances[1].Port != 1002 || !e.Instances[1].Given ||
 			e.Instances[2].Reason != `it has no port named "admin"` {
-			t.Errorf("%+v, %v", e, err)
+			t.Errorf("Explain = %+v, %v; want the second instance with admin port 1002, and the third left out for lack of it", e, err)
 		}
 
 		f.rules("dc1", &catalog.Resolver{Service: "pg", Failover: map[string][]catalog.Target{"*": {{Datacenter: "dc2"}}}})
@@ -133,7 +133,7 @@ func TestNamesOfInstances(t *testing.T) {
 		})
 		e, err := Direct{s: f.s}.Explain(t.Context(), "a.id.pg.service.consul", "A", local)
 		if err != nil || e.ID != "a" || e.Tag != "" || !e.Instances[0].Given || e.Instances[1].Reason != `it does not have the ID "a"` {
-			t.Errorf("%+v, %v", e, err)
+			t.Errorf("Explain = %+v, %v; want the instance with ID a in the answer, and the other left out", e, err)
 		}
 
 		f.rules("dc1", &catalog.Resolver{Service: "pg", Failover: map[string][]catalog.Target{"*": {{Datacenter: "dc2"}}}})

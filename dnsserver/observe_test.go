@@ -56,7 +56,7 @@ func TestUnknownNames(t *testing.T) {
 					"loopback":           asked(t, s, client{addr: local, tcp: tcp}, fmt.Sprintf(form, 12), ""),
 				} {
 					if r == nil || r.Rcode == dns.RcodeRefused {
-						t.Errorf("%s, %s: %v", name, what, r)
+						t.Errorf("%s, %s: reply = %v, want one that is not REFUSED", name, what, r)
 					}
 				}
 				time.Sleep(time.Second)
@@ -88,7 +88,7 @@ func TestUnknownNamesPathsAgree(t *testing.T) {
 				t.Error("the fast path has no reply")
 			}
 			if resp := s.respond(req, make([]byte, udpBuffer), client{addr: far}); resp[3]&rcodeMask != dns.RcodeRefused {
-				t.Errorf("%v", unpacked(resp))
+				t.Errorf("reply = %v, want REFUSED", unpacked(resp))
 			}
 			if n := fastAllocs(t, s, req, far); n != 0 {
 				t.Errorf("%v allocations", n)
@@ -138,7 +138,7 @@ func TestChaos(t *testing.T) {
 			_, text, _ = strings.Cut(r.Answer[0].String(), "TXT\t")
 		}
 		if r.Rcode != c.rcode || text != c.answer || r.IsEdns0() == nil {
-			t.Errorf("%s: %v", c.name, r)
+			t.Errorf("%s: reply = %v, want rcode %d, text %q and EDNS", c.name, r, c.rcode, c.answer)
 		}
 		if r := ask(off); r.Rcode != dns.RcodeRefused || len(r.Answer) != 0 {
 			t.Errorf("off, %s: %v", c.name, r)
@@ -215,7 +215,7 @@ func TestObserved(t *testing.T) {
 	top := NewDirect(s).Top(1)
 	if top.Questions != 10 || len(top.Names) != 1 || top.Names[0].Name != "web.service.consul." ||
 		top.Names[0].Questions != 4 || top.Names[0].Status != "NOERROR" {
-		t.Errorf("%+v", top)
+		t.Errorf("Top(1) = %+v, want 10 questions, 4 of them for web.service.consul. with NOERROR", top)
 	}
 	text := string(reg.PrometheusText())
 	for _, line := range []string{

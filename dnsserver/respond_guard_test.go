@@ -130,7 +130,7 @@ func TestResponseRate(t *testing.T) {
 				"another name, too": asked(t, s, client{addr: far}, "foo.node.consul.", ""),
 			} {
 				if (r == nil || r.Truncated) && !(name == "none.service.consul." && what == "another name, too") {
-					t.Errorf("%s, %s: %v", name, what, r)
+					t.Errorf("%s, %s: reply = %v, want one that is not truncated", name, what, r)
 				}
 			}
 		})
@@ -184,7 +184,7 @@ func TestCutLogged(t *testing.T) {
 				}
 				lines := logs.TakeAll()
 				if len(lines) != 1 || lines[0].ContextMap()["client"] != far.String() || !strings.Contains(lines[0].Message, "max_udp_size") {
-					t.Errorf("%s: %v", name, lines)
+					t.Errorf("%s: log = %v, want one line that names the client and max_udp_size", name, lines)
 				}
 				time.Sleep(cutPeriod)
 			}

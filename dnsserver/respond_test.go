@@ -144,7 +144,7 @@ func TestStaleAnswer(t *testing.T) {
 	m := question("web.service.consul.", dns.TypeA)
 	m.SetEdns0(1232, false)
 	if r := ask(t, s, m, false); len(r.Answer) != 1 || extended(r) != dns.ExtendedErrorCodeStaleAnswer {
-		t.Errorf("%v", r)
+		t.Errorf("reply = %v, want one record and the extended error Stale Answer", r)
 	}
 	if got := s.Stats().Stale; got != 1 {
 		t.Errorf("%d counted", got)
@@ -161,7 +161,7 @@ func TestUnavailable(t *testing.T) {
 	}
 	r := ask(t, newServer(t, src, nil), question("web.service.consul.", dns.TypeA), false)
 	if r.Rcode != dns.RcodeServerFailure {
-		t.Errorf("%v", r)
+		t.Errorf("reply from an unavailable source = %v, want SERVFAIL", r)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestPanic(t *testing.T) {
 	}
 	for range 3 {
 		if r := ask(t, s, question("web.service.consul.", dns.TypeA), false); r.Rcode != dns.RcodeServerFailure || len(r.Question) != 1 {
-			t.Errorf("%v", r)
+			t.Errorf("reply = %v, want SERVFAIL with the question", r)
 		}
 	}
 	if got := s.Stats().Panics; got != 3 {
@@ -200,10 +200,10 @@ func TestEDNS(t *testing.T) {
 	r := ask(t, s, m, false)
 	o := r.IsEdns0()
 	if o == nil || o.UDPSize() != 1232 || o.Do() || len(o.Option) != 2 || r.Truncated {
-		t.Fatalf("%v", r)
+		t.Fatalf("reply = %v, want it whole, with EDNS size 1232, no DO bit and 2 options", r)
 	}
 	if e, ok := o.Option[0].(*dns.EDNS0_SUBNET); !ok || e.SourceScope != 0 || e.SourceNetmask != 24 {
-		t.Errorf("%v", o)
+		t.Errorf("OPT record = %v, want a client subnet with netmask 24 and scope 0 first", o)
 	}
 	r.Compress = true
 	if b, _ := r.Pack(); len(b) > 1232 {
@@ -247,7 +247,7 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := ask(t, s, question("nosuch.service.consul.", dns.TypeA), false); r.Rcode != dns.RcodeNameError || r.Ns[0].Header().Ttl != 77 {
-		t.Errorf("%v", r)
+		t.Errorf("reply = %v, want NXDOMAIN with TTL 77", r)
 	}
 	if r := ask(t, s, question("web.service.other.", dns.TypeA), false); r.Rcode != dns.RcodeRefused {
 		t.Errorf("the domain changed while running: %v", r)

@@ -49,17 +49,18 @@ func TestServe(t *testing.T) {
 			c := &dns.Client{Net: network}
 			r, _, err := c.Exchange(question("wEb.service.consul.", dns.TypeSRV), a.String())
 			if err != nil {
-				t.Errorf("%s %s: %v", a, network, err)
+				t.Errorf("query to %s over %s failed: %v", a, network, err)
 				continue
 			}
 			if len(r.Answer) != 3 || len(r.Extra) != 3 || !r.Authoritative || r.Question[0].Name != "wEb.service.consul." {
-				t.Errorf("%s %s: %v", a, network, r)
+				t.Errorf("reply from %s over %s = %v, want 3 authoritative answers, 3 additional records and the question's case",
+					a, network, r)
 			}
 		}
 	}
 	st := s.Stats()
 	if st.UDP != 2 || st.TCP != 2 || st.Rcodes[dns.RcodeSuccess] != 4 {
-		t.Errorf("%+v", st)
+		t.Errorf("Stats() = %+v, want 2 UDP and 2 TCP queries, all NOERROR", st)
 	}
 }
 
@@ -482,6 +483,6 @@ func TestIPv6(t *testing.T) {
 	}
 	r, err := dns.Exchange(question("web.service.consul.", dns.TypeA), s.Addrs()[0].String())
 	if err != nil || len(r.Answer) != 1 {
-		t.Errorf("%v %v", r, err)
+		t.Errorf("Exchange = %v, %v; want one record", r, err)
 	}
 }

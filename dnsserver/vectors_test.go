@@ -123,7 +123,7 @@ func TestVectors(t *testing.T) {
 		}
 		var f vectorFile
 		if err := json.Unmarshal(raw, &f); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("decoding %s failed: %v", name, err)
 		}
 		if !owned(f.Name) {
 			continue
@@ -151,7 +151,7 @@ func TestVectors(t *testing.T) {
 						quirks++
 						x.showQuirk(c)
 					case len(diffs) > 0:
-						t.Errorf("%s: %s", c.ID, strings.Join(diffs, "\n\t"))
+						t.Errorf("case %s differs from the recording: %s", c.ID, strings.Join(diffs, "\n\t"))
 					}
 				}
 			}
@@ -250,7 +250,7 @@ func newFixture(t *testing.T, f *vectorFile) *fixture {
 func mustJSON(t *testing.T, raw []byte, v any) {
 	t.Helper()
 	if err := json.Unmarshal(raw, v); err != nil {
-		t.Fatalf("%s: %v", raw, err)
+		t.Fatalf("decoding %s failed: %v", raw, err)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestNotifyIsForwardedAndLimited(t *testing.T) {
 		}
 		for name, want := range map[string]int{"Z.": dns.RcodeSuccess, "a.z.": dns.RcodeNotImplemented, "y.": dns.RcodeNotImplemented} {
 			if r := ask(t, s, new(dns.Msg).SetNotify(name), false); r.Rcode != want || r.Opcode != dns.OpcodeNotify {
-				t.Errorf("%s: %v", name, r)
+				t.Errorf("reply to NOTIFY for %s = %v, want opcode NOTIFY and %s", name, r, dns.RcodeToString[want])
 			}
 		}
 		if leader[local] != 1 || leader[flooder] == 0 || leader[flooder] > 2*notifiesPerSecond {

@@ -76,7 +76,7 @@ func TestTransfer(t *testing.T) {
 		for range 2 {
 			r, _, err := client.ExchangeWithConn(new(dns.Msg).SetQuestion("web.service.consul.", dns.TypeA), c)
 			if err != nil || len(r.Answer) != 1 {
-				t.Fatalf("%s: %v %v", network, r, err)
+				t.Fatalf("query over %s = %v, %v; want one record", network, r, err)
 			}
 			in, err := (&dns.Transfer{Conn: c, TsigSecret: secrets}).In(signed(new(dns.Msg).SetAxfr("consul."), "second."), "")
 			if err != nil {
@@ -85,14 +85,14 @@ func TestTransfer(t *testing.T) {
 			var names []string
 			for e := range in {
 				if e.Error != nil {
-					t.Fatalf("%s: %v", network, e.Error)
+					t.Fatalf("transfer over %s failed: %v", network, e.Error)
 				}
 				for _, rr := range e.RR {
 					names = append(names, rr.Header().Name)
 				}
 			}
 			if len(names) < 8 || names[0] != "consul." {
-				t.Errorf("%s: %v", network, names)
+				t.Errorf("transfer over %s has the names %v, want at least 8 with consul. first", network, names)
 			}
 			if c, err = client.Dial(addr); err != nil { // the library closes the connection after a transfer
 				t.Fatal(err)
@@ -111,7 +111,7 @@ func TestSigned(t *testing.T) {
 		client := dns.Client{Net: network, TsigSecret: map[string]string{"second.": transferSecret, "third.": transferSecret}}
 		r, _, err := client.Exchange(signed(new(dns.Msg).SetQuestion("consul.", dns.TypeSOA), "second."), addr)
 		if err != nil || len(r.Answer) != 1 || r.IsTsig() == nil {
-			t.Errorf("%s: %v %v", network, r, err)
+			t.Errorf("signed SOA query over %s = %v, %v; want one record and a signature", network, r, err)
 		}
 		r, _, err = client.Exchange(signed(new(dns.Msg).SetQuestion("consul.", dns.TypeSOA), "third."), addr)
 		if r == nil || r.Rcode != dns.RcodeNotAuth || len(r.Answer) != 0 {
@@ -155,7 +155,7 @@ func TestNoTransfer(t *testing.T) {
 		client := dns.Client{Net: network}
 		r, _, err := client.Exchange(new(dns.Msg).SetAxfr("consul."), s.Addrs()[0].String())
 		if err != nil || r.Rcode != dns.RcodeNotImplemented {
-			t.Errorf("%s: %v %v", network, r, err)
+			t.Errorf("AXFR over %s = %v, %v; want NOTIMP", network, r, err)
 		}
 	}
 }

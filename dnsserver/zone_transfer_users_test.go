@@ -68,7 +68,7 @@ func TestZoneAtServer(t *testing.T) {
 	} {
 		r, _, err := (&dns.Client{Net: tt.network, TsigSecret: secrets}).Exchange(tt.ask, addr)
 		if err != nil || r.Rcode != tt.rcode || len(r.Answer) != tt.records || (r.IsTsig() != nil) != tt.signed {
-			t.Errorf("%s: %v %v", tt.name, r, err)
+			t.Errorf("%s: Exchange = %v, %v; want rcode %d, %d records, signed: %t", tt.name, r, err, tt.rcode, tt.records, tt.signed)
 		} else if tt.records > 0 && r.Answer[0].String() != z.RRs(z.Sorted()[0], z.Name)[0].String() {
 			t.Errorf("%s has another SOA record: %v", tt.name, r.Answer[0])
 		}

@@ -113,7 +113,7 @@ func TestUpdatesAreAudited(t *testing.T) {
 			}
 		}
 		if err := json.Unmarshal(line, &e); err != nil {
-			t.Fatalf("%v: %s", err, line)
+			t.Fatalf("decoding failed: %v; line %s", err, line)
 		}
 		if p := e.Payload; len(got) < 3 {
 			got = append(got, fmt.Sprint(p.Auth, p.Request, p.Response))

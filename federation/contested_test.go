@@ -27,7 +27,7 @@ func TestOldRelayIsNotUsedForContestedName(t *testing.T) {
 			_, _ = getIn(t.Context(), from, "dc2", rpc.Stale) // finds the cut
 			time.Sleep(15 * time.Second)
 			if _, err := getIn(t.Context(), from, "dc2", rpc.Stale); (err == nil) != tt.reached {
-				t.Errorf("%+v: %v", tt, err)
+				t.Errorf("%+v: read in dc2 = %v, want success: %t", tt, err, tt.reached)
 			}
 		}
 	})

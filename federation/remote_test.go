@@ -146,10 +146,10 @@ func TestRemote(t *testing.T) {
 		defer e.close(t)
 		for name, from := range map[string]rpc.Caller{"client": e.client, "server": e.of("dc1")[1].router} {
 			if out, err := getIn(t.Context(), from, "dc2", rpc.Default); err != nil || out.By != "dc2-0" {
-				t.Errorf("%s: %+v, %v", name, out, err)
+				t.Errorf("read in dc2 from the %s = %+v, %v; want a reply by dc2-0", name, out, err)
 			}
 			if out, err := rpc.Call(t.Context(), from, farAdd, &farChange{rpc.Target{Datacenter: "dc2"}}); err != nil || out.By != "dc2-0" {
-				t.Errorf("%s: %+v, %v", name, out, err)
+				t.Errorf("write in dc2 from the %s = %+v, %v; want a reply by dc2-0", name, out, err)
 			}
 			if out, err := getIn(t.Context(), from, "dc2", rpc.Stale); err != nil || out.By != "dc2-0" {
 				t.Errorf("%s asks the nearest: %+v, %v", name, out, err)

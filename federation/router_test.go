@@ -300,7 +300,7 @@ func TestBlockingMovesOn(t *testing.T) {
 				}()
 				out, err := doGet(&query{ReadOptions: rpc.ReadOptions{MinIndex: 1, MaxWait: time.Minute}})(t.Context(), c.client)
 				if err != nil || out.By != "id-1" || !out.NotModified {
-					t.Errorf("%+v, %v", out, err)
+					t.Errorf("blocking read = %+v, %v; want NotModified from id-1", out, err)
 				}
 				if took := time.Since(start); took < time.Minute || took > 61*time.Second {
 					t.Errorf("took %v", took)
@@ -384,7 +384,7 @@ func TestMoved(t *testing.T) {
 		c.client.SetServers([]federation.Server{{ID: s.id, Name: "s0", Addr: "10.0.0.99:8300", Datacenter: "dc1"}})
 		start := time.Now()
 		if out, err := doAdd(t.Context(), c.client); err != nil || out.By != s.id || time.Since(start) > 0 {
-			t.Errorf("%+v, %v", out, err)
+			t.Errorf("write = %+v, %v; want a reply by %s without delay", out, err, s.id)
 		}
 	})
 }
@@ -397,7 +397,7 @@ func TestTo(t *testing.T) {
 		stale := doGet(&query{ReadOptions: rpc.ReadOptions{Consistency: rpc.Stale}})
 		for _, id := range []string{"id-0", "id-1", "id-2"} {
 			if out, err := stale(t.Context(), c.servers[1].router.To(id)); err != nil || out.By != id {
-				t.Errorf("%s: %+v, %v", id, out, err)
+				t.Errorf("stale read sent to %s = %+v, %v; want a reply by that server", id, out, err)
 			}
 		}
 		if _, err := doPut(t.Context(), c.servers[0].router.To("id-2")); !errors.Is(err, fault.NotLeader) {

@@ -231,7 +231,7 @@ func TestBranchStreams(t *testing.T) {
 	withHub(t, func(h *hubLab) {
 		for _, input := range []string{"\x00\x00\x00\x00", "\xff\xff\xff\xff", "\x00\x00\x00\x02\x08\x03", "\x00\x00\x00\x02\x09\x80"} {
 			if _, err := h.Accepted(h.shop, readerConn{r: strings.NewReader(input)}).Read(make([]byte, 1)); err != errBorder {
-				h.t.Errorf("%q: %v", input, err)
+				h.t.Errorf("Read of %q = %v, want errBorder", input, err)
 			}
 		}
 		var wg sync.WaitGroup

@@ -42,6 +42,6 @@ func TestQueue(t *testing.T) {
 		q.put(Event{Kind: User, User: UserEvent{Name: fmt.Sprint(i)}})
 	}
 	if e, _ := q.take(); e.User.Name != "10" || q.dropped != 10 {
-		t.Errorf("%+v %d", e, q.dropped)
+		t.Errorf("take = %+v with %d dropped, want event 10 with 10 dropped", e, q.dropped)
 	}
 }

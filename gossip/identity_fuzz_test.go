@@ -19,7 +19,7 @@ func FuzzParseServer(f *testing.F) {
 		}}
 		s, err := ParseServer(m)
 		if err == nil && (s.Addr.Port() == 0 || !validID.MatchString(s.ID) || s.Expect < 0 || s.Expect > maxExpect) {
-			t.Errorf("%+v", s)
+			t.Errorf("ParseServer accepted %+v, want a port, a valid ID and Expect within its range", s)
 		}
 	})
 }
@@ -31,7 +31,7 @@ func FuzzSplit(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		host, port, err := split(s, 8301)
 		if err == nil && ((host == "" && s != "") || port == 0) {
-			t.Errorf("%q: %q %d", s, host, port)
+			t.Errorf("split(%q) = %q, %d; want a host and a port, or an error", s, host, port)
 		}
 	})
 }

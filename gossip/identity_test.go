@@ -67,10 +67,10 @@ func TestParseServer(t *testing.T) {
 		maps.Copy(tags, c.change)
 		s, err := ParseServer(Member{Name: "a", ID: tags["id"], Addr: c.addr, Port: 8301, Tags: tags})
 		if !errors.Is(err, c.want) || (err == nil) != (c.want == nil) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: ParseServer = %v, want %v", name, err, c.want)
 		}
 		if err == nil && s.Addr != netip.AddrPortFrom(c.addr, 8300) {
-			t.Errorf("%s: %+v", name, s)
+			t.Errorf("%s: ParseServer = %+v, want address %v with port 8300", name, s, c.addr)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func TestCheck(t *testing.T) {
 		maps.Copy(tags, c.change)
 		err := id.Check(Member{Name: "b", ID: tags["id"], Addr: netip.MustParseAddr("10.0.0.1"), Tags: tags})
 		if (err == nil) != c.good {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Check = %v, want success: %t", name, err, c.good)
 		}
 	}
 }
@@ -115,10 +115,10 @@ func TestSplit(t *testing.T) {
 		host, port, err := split(in, 8301)
 		if want == "" {
 			if !errors.Is(err, fault.Invalid) {
-				t.Errorf("%q: %v", in, err)
+				t.Errorf("split(%q) = %v, want an Invalid error", in, err)
 			}
 		} else if got := host + " " + itoa(int(port)); err != nil || got != want {
-			t.Errorf("%q: %s %v", in, got, err)
+			t.Errorf("split(%q) = %s, %v; want %s", in, got, err, want)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (l *lab) changeKeys(p *Pool, key string, ops ...KeyOp) {
 	l.t.Helper()
 	for _, op := range ops {
 		if res, err := p.Keyring(l.t.Context(), op, key, 0); err != nil {
-			l.t.Fatalf("%s: %+v, %v", op, res, err)
+			l.t.Fatalf("Keyring(%s) = %+v, %v; want success", op, res, err)
 		}
 	}
 }

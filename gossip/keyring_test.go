@@ -57,12 +57,12 @@ func TestKeyring(t *testing.T) {
 		}
 		res, err := pools[0].Keyring(t.Context(), ListKeys, "", 0)
 		if err != nil || res.NumNodes != 3 || res.NumResp != 3 || res.Keys[keyA] != 3 || res.PrimaryKeys[keyA] != 3 {
-			t.Errorf("%+v %v", res, err)
+			t.Errorf("listing keys = %+v, %v; want key A installed and primary on all 3 nodes", res, err)
 		}
 		time.Sleep(time.Minute) // the periodic saving stops
 		for _, op := range []KeyOp{InstallKey, UseKey} {
 			if res, err := pools[1].Keyring(t.Context(), op, keyB, 2); err != nil {
-				t.Errorf("%s: %+v %v", op, res, err)
+				t.Errorf("Keyring(%s) = %+v, %v; want success", op, res, err)
 			}
 		}
 		if res, err := pools[1].Keyring(t.Context(), RemoveKey, keyB, 0); !errors.Is(err, fault.Conflict) || res.NumErr != 3 ||
@@ -75,10 +75,10 @@ func TestKeyring(t *testing.T) {
 				t.Errorf("file %d has %v", i, keys)
 			}
 			if info, err := os.Stat(path(i)); err != nil || info.Mode().Perm() != 0o600 {
-				t.Errorf("%v %v", info, err)
+				t.Errorf("Stat of the keyring file = %v, %v; want mode 0600", info, err)
 			}
 			if _, err := os.Stat(path(i) + nextSuffix); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("%v", err)
+				t.Errorf("Stat of the temporary keyring file = %v, want ErrNotExist", err)
 			}
 		}
 		if res, err := pools[2].Keyring(t.Context(), RemoveKey, keyA, 0); err != nil {
@@ -88,7 +88,7 @@ func TestKeyring(t *testing.T) {
 		l.net.Isolate(ip(1))
 		res, err = pools[0].Keyring(t.Context(), ListKeys, "", 0)
 		if err == nil || len(res.Unanswered) != 1 || res.Unanswered[0] != "n1" || err.Error() != "2/3 nodes reported success" {
-			t.Errorf("%+v %v", res, err)
+			t.Errorf("listing keys with n1 isolated = %+v, %v; want n1 unanswered and 2/3 successes", res, err)
 		}
 		l.net.HealAll()
 		// Agents with the old key or without a key are rejected, and the error says why.
@@ -160,12 +160,12 @@ func TestKeyringFile(t *testing.T) {
 			defer p.Close()
 			if c.want != "" {
 				if !errors.Is(err, fault.Invalid) || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), path) {
-					t.Errorf("%v", err)
+					t.Errorf("Open = %v, want an Invalid error with %q and the path", err, c.want)
 				}
 				return
 			}
 			if err != nil || p.Keys() > 0 != (c.primary != "") {
-				t.Fatalf("%v %v", err, p.Keys())
+				t.Fatalf("Open = %v with %v keys, want success and keys only with a primary key (%q)", err, p.Keys(), c.primary)
 			}
 			if c.primary != "" && EncodeKey(p.keys.GetPrimaryKey()) != c.primary {
 				t.Errorf("encrypts with %s", EncodeKey(p.keys.GetPrimaryKey()))

@@ -232,10 +232,10 @@ func TestJoinLeaveFail(t *testing.T) {
 		l.await(10*time.Second, "n2 failed", func() bool { return status(pools[0], "n2") == StatusFailed })
 		synctest.Wait()
 		if k := last(events(), "n1"); k != Left {
-			t.Errorf("n1 %v", k)
+			t.Errorf("last event of n1 = %v, want Left", k)
 		}
 		if k := last(events(), "n2"); k != Failed {
-			t.Errorf("n2 %v", k)
+			t.Errorf("last event of n2 = %v, want Failed", k)
 		}
 		if err := pools[0].ForceLeave("n2", false); err != nil {
 			t.Error(err)
@@ -247,10 +247,10 @@ func TestJoinLeaveFail(t *testing.T) {
 		l.await(time.Second, "n2 is forgotten", func() bool { return len(pools[3].Members()) == 3 && len(pools[0].Members()) == 3 })
 		synctest.Wait()
 		if k := last(events(), "n2"); k != Reaped {
-			t.Errorf("n2 %v", k)
+			t.Errorf("last event of n2 = %v, want Reaped", k)
 		}
 		if err := pools[0].ForceLeave("nobody", false); !errors.Is(err, fault.NotFound) || !strings.Contains(err.Error(), "No node found with name 'nobody'") {
-			t.Errorf("%v", err)
+			t.Errorf("ForceLeave(nobody) = %v, want a NotFound error that names the node", err)
 		}
 		if s := pools[0].Stats(); s["members"] != "3" || s["encrypted"] != "false" || s["failed"] != "0" {
 			t.Errorf("stats %v", s)
@@ -320,7 +320,7 @@ func TestTagsAndUserEvents(t *testing.T) {
 			t.Error("no event about tags")
 		}
 		if err := pools[1].UserEvent("big", make([]byte, 2000), false); !errors.Is(err, fault.Invalid) {
-			t.Errorf("%v", err)
+			t.Errorf("UserEvent of 2000 bytes = %v, want an Invalid error", err)
 		}
 		time.Sleep(20 * time.Second)
 		c, err := pools[0].Coordinate()

@@ -76,7 +76,7 @@ func TestMetricsEndpoint(t *testing.T) {
 	}
 	body := text(t, do(s, "GET", "/v1/agent/metrics?pretty", ""))
 	if err := json.Unmarshal([]byte(body), &sum); err != nil || sum.Gauges == nil || sum.Points == nil || sum.Counters == nil || len(sum.Samples) == 0 {
-		t.Fatalf("%v\n%s", err, body)
+		t.Fatalf("decoding the metrics gave %v, want gauges, points, counters and samples:\n%s", err, body)
 	}
 	if !strings.HasPrefix(body, "{\n    \"Timestamp\": ") {
 		t.Errorf("pretty: %s", body)
@@ -114,7 +114,7 @@ func TestMetricsStream(t *testing.T) {
 		<-done
 		lines := strings.Split(strings.TrimSpace(w.Body.String()), "\n")
 		if w.Code != 200 || len(lines) != 2 {
-			t.Fatalf("%d %q", w.Code, lines)
+			t.Fatalf("stream = %d %q, want 200 and 2 lines", w.Code, lines)
 		}
 		for i, line := range lines {
 			var sum metrics.Summary
@@ -133,7 +133,7 @@ func TestMonitorRefuses(t *testing.T) {
 		"/v1/agent/monitor?loglevel=info&logjson=hm": "Invalid value for ?logjson",
 	} {
 		if r := do(s, "GET", target, ""); r.StatusCode != 400 || text(t, r) != want {
-			t.Errorf("%s: %d", target, r.StatusCode)
+			t.Errorf("GET %s = %d, want 400 with %q", target, r.StatusCode, want)
 		}
 	}
 	for range 100 {
@@ -167,7 +167,8 @@ func TestMonitorFollowsTheLog(t *testing.T) {
 		log.Info("loud")
 		line, err := bufio.NewReader(res.Body).ReadString('\n')
 		if err != nil || res.StatusCode != 200 || res.Header.Get("Content-Type") != tt.contentType || !regexp.MustCompile(tt.want).MatchString(line) {
-			t.Errorf("%q: %d %q %q %v", tt.query, res.StatusCode, res.Header.Get("Content-Type"), line, err)
+			t.Errorf("monitor with %q = %d, type %q, line %q, %v; want 200, type %q and a match of %q",
+				tt.query, res.StatusCode, res.Header.Get("Content-Type"), line, err, tt.contentType, tt.want)
 		}
 		_ = res.Body.Close()
 	}
@@ -184,7 +185,7 @@ func TestAgentTokenWhileOff(t *testing.T) {
 	s := newTestServer(t, &fakeCaller{}, nil)
 	for _, body := range []string{`{"Token":"x"}`, "", "{"} {
 		if r := do(s, "PUT", "/v1/agent/token/default", body); r.StatusCode != 401 || text(t, r) != "ACL support disabled" {
-			t.Errorf("%q: %d", body, r.StatusCode)
+			t.Errorf("PUT of the token %q = %d, want 401 because ACLs are disabled", body, r.StatusCode)
 		}
 	}
 }
@@ -234,6 +235,6 @@ func TestRequestsAreLoggedWithoutTokens(t *testing.T) {
 		t.Errorf("%d lines name the token by the first part of its ID", n)
 	}
 	if got := withoutToken(&url.URL{Path: "/v1/kv/x"}); got != "/v1/kv/x" {
-		t.Errorf("%q", got)
+		t.Errorf("withoutToken = %q, want /v1/kv/x", got)
 	}
 }

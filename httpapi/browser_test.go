@@ -73,10 +73,10 @@ func TestBrowserHost(t *testing.T) {
 		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.TCPAddr{}))
 		err := exampleHosts().Check(r)
 		if (err == nil) != want {
-			t.Errorf("%q: %v", host, err)
+			t.Errorf("Check with host %q = %v, want success: %t", host, err, want)
 		}
 		if err != nil && (edge.StatusOf(err) != http.StatusForbidden || !strings.Contains(err.Error(), "http_config.allowed_hosts")) {
-			t.Errorf("%q: %d %v", host, edge.StatusOf(err), err)
+			t.Errorf("Check with host %q = %d %v, want 403 that names http_config.allowed_hosts", host, edge.StatusOf(err), err)
 		}
 		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, &net.UnixAddr{Name: "/s", Net: "unix"}))
 		if err := exampleHosts().Check(r); err != nil {
@@ -133,7 +133,7 @@ func TestCrossSite(t *testing.T) {
 				reads := method == "GET" || method == "HEAD" || method == "OPTIONS"
 				err := exampleHosts().Check(r)
 				if (err == nil) != (tt.want || reads) {
-					t.Errorf("%s: %v", method, err)
+					t.Errorf("Check of %s = %v, want success: %t", method, err, tt.want || reads)
 				}
 				if err != nil && edge.StatusOf(err) != http.StatusForbidden {
 					t.Errorf("%s: status %d", method, edge.StatusOf(err))

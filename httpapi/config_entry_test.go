@@ -19,7 +19,7 @@ func TestPolicyAtOldServer(t *testing.T) {
 		method, path, _ := strings.Cut(request, " ")
 		body, _ := io.ReadAll(do(s, method, "/v1/config"+path, `{"Kind":"traffic-policy","Name":"web"}`).Body)
 		if !strings.Contains(string(body), "upgrade all servers first") {
-			t.Errorf("%s: %s", request, body)
+			t.Errorf("reply to %s = %s, want advice to upgrade all servers first", request, body)
 		}
 	}
 }

@@ -125,7 +125,7 @@ func TestOfficialShapes(t *testing.T) {
 		e, err := configentry.DecodeJSON(raw)
 		if kind == configentry.KindSamenessGroup || kind == configentry.KindRequestLimit {
 			if !errors.Is(err, fault.Invalid) {
-				t.Errorf("%s: %v", kind, err)
+				t.Errorf("DecodeJSON of %s = %v, want an Invalid error", kind, err)
 			}
 			continue
 		}

@@ -178,7 +178,7 @@ func TestEmptyChunkedBody(t *testing.T) {
 	w := httptest.NewRecorder()
 	newTestServer(t, &fakeCaller{}, nil).Handler().ServeHTTP(w, req)
 	if w.Code != http.StatusOK {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("PUT /v1/session/create with an empty body = %d %s, want 200", w.Code, w.Body)
 	}
 }
 
@@ -291,7 +291,7 @@ func TestGzip(t *testing.T) {
 	}
 	var self Self
 	if err := json.NewDecoder(z).Decode(&self); err != nil || len(self.Config["NodeName"].(string)) != 2000 {
-		t.Errorf("%v, %v", self, err)
+		t.Errorf("decompressed reply = %v, %v; want a node name of 2000 bytes", self, err)
 	}
 	if r := do(s, "GET", "/v1/status/leader", "", "Accept-Encoding", "gzip"); r.Header.Get("Content-Encoding") != "" {
 		t.Error("a short answer was compressed")
@@ -341,7 +341,7 @@ func TestCloseEndsBlockingQueries(t *testing.T) {
 		t.Error("an idle connection is still open after Close")
 	}
 	if r := <-got; r.err != nil || r.status != 500 || !bytes.Contains(r.body, []byte("shutting down")) {
-		t.Errorf("%d %s %v", r.status, r.body, r.err)
+		t.Errorf("reply during shutdown = %d %s, %v; want 500 that mentions the shutdown", r.status, r.body, r.err)
 	}
 }
 

@@ -20,6 +20,6 @@ func TestExplanationHidesWhatTheTokenMayNotRead(t *testing.T) {
 	hideUnreadable(&out, func(r acl.Resource, name string) bool { return r != acl.Intention && name != "secret" })
 	text, err := json.Marshal(out)
 	if err != nil || strings.Contains(string(text), "secret") || !strings.Contains(string(text), "shown") || out.Targets[1].Decision != nil {
-		t.Errorf("%s, %v", text, err)
+		t.Errorf("after hideUnreadable, the reply = %s, %v; want only the readable service and its decision", text, err)
 	}
 }

@@ -209,7 +209,7 @@ func TestOperatorAnswers(t *testing.T) {
 			}
 		}
 		if err := json.Unmarshal([]byte(text(t, r)), into); err != nil {
-			t.Errorf("%s: %v", target, err)
+			t.Errorf("decoding the reply of %s failed: %v", target, err)
 		}
 		return r.StatusCode
 	}
@@ -218,11 +218,11 @@ func TestOperatorAnswers(t *testing.T) {
 		var h api.OperatorHealthReply
 		status := decoded(s, "/v1/operator/autopilot/health", &h)
 		if (status == 200) != healthy || (status == 429) == healthy || h.Healthy != healthy || h.FailureTolerance != 1 || len(h.Servers) != 1 {
-			t.Fatalf("%d %+v", status, h)
+			t.Fatalf("autopilot health = %d %+v, want healthy: %t (200, otherwise 429), tolerance 1 and one server", status, h, healthy)
 		}
 		if x := h.Servers[0]; x.ID != "i" || x.SerfStatus != "alive" || x.LastContact.Duration() != 3*time.Millisecond ||
 			!x.Leader || !x.Voter || x.LastIndex != 9 || !x.StableSince.Equal(server.StableSince) {
-			t.Errorf("%+v", x)
+			t.Errorf("server in the autopilot health = %+v, want the values of %+v", x, server)
 		}
 	}
 	s := newTestServer(t, filled(rpc.AutopilotStateReply{
@@ -232,7 +232,7 @@ func TestOperatorAnswers(t *testing.T) {
 	decoded(s, "/v1/operator/autopilot/state", &st)
 	if st.Leader != "i" || st.Servers["i"].Status != api.AutopilotServerLeader ||
 		st.Servers["i"].NodeType != api.AutopilotTypeVoter || st.Servers["i"].Meta["k"] != "v" || st.Servers["i"].NodeStatus != "alive" {
-		t.Errorf("%+v", st)
+		t.Errorf("autopilot state = %+v, want i as the live, voting leader with its metadata", st)
 	}
 	s = newTestServer(t, filled(catalog.Autopilot{
 		CleanupDeadServers: true, LastContactThreshold: 200 * time.Millisecond, MaxTrailingLogs: 250,
@@ -241,7 +241,7 @@ func TestOperatorAnswers(t *testing.T) {
 	var conf api.AutopilotConfiguration
 	decoded(s, "/v1/operator/autopilot/configuration", &conf)
 	if conf.LastContactThreshold.String() != "200ms" || conf.ServerStabilizationTime.String() != "10s" || conf.ModifyIndex != 5 || !conf.CleanupDeadServers {
-		t.Errorf("%+v", conf)
+		t.Errorf("autopilot configuration = %+v, want threshold 200ms, stabilization 10s, index 5 and cleanup", conf)
 	}
 	s = newTestServer(t, filled(rpc.RaftConfigurationReply{Index: 3, Servers: []*rpc.RaftServer{{
 		ID: "i", Node: "n", Address: "a:1", Leader: true, ProtocolVersion: "3", Voter: true, LastIndex: 8,
@@ -267,7 +267,7 @@ func TestOperatorAnswers(t *testing.T) {
 	r := do(s, "GET", "/v1/operator/usage", "")
 	want := `{"Usage":{"dc1":{"Nodes":1,"Services":0,"ServiceInstances":0,"ConnectServiceInstances":null,"BillableServiceInstances":0}},"Index":12,"LastContact":0,"KnownLeader":true,"ConsistencyLevel":"leader","NotModified":false,"Backend":0,"ResultsFilteredByACLs":false}`
 	if got := text(t, r); got != want || r.Header.Get("X-Consul-Index") != "12" {
-		t.Errorf("%q\n%s", r.Header.Get("X-Consul-Index"), got)
+		t.Errorf("usage has index %q and body\n%s\nwant index 12 and\n%s", r.Header.Get("X-Consul-Index"), got, want)
 	}
 	gone := errors.New(`address "a:1" was not found in the Raft configuration`)
 	s = newTestServer(t, &fakeCaller{answer: func(context.Context, string, any, any) error { return fault.With(fault.NotFound, gone) }}, nil)

@@ -103,21 +103,21 @@ func TestQueryRequest(t *testing.T) {
 	in := caller.last.(*rpc.QueryExecuteRequest)
 	if in.Query != "Web-Q" || in.Limit != 3 || !in.Connect || in.Near != "_ip" || in.Datacenter != "dc2" || in.Consistency != rpc.Stale ||
 		in.Token != "secret" || in.MinIndex != 0 || in.Origin != (rpc.QueryOrigin{Node: "me", IP: "192.0.2.7"}) || in.Brief {
-		t.Errorf("%+v", in)
+		t.Errorf("execute request = %+v, want the name, parameters, token and origin of the HTTP request", in)
 	}
 	do(s, "GET", "/v1/query/q/execute?connect&near=_agent", "")
 	in = caller.last.(*rpc.QueryExecuteRequest)
 	if in.Connect || in.Near != "me" || in.Origin.IP != "192.0.2.1" { // httptest's
-		t.Errorf("%+v", in)
+		t.Errorf("execute request = %+v, want no Connect, near me and origin 192.0.2.1", in)
 	}
 	do(s, "PUT", "/v1/query/path?dc=dc2", `{"ID":"body","Name":"n","Service":{"Service":"web","Tags":["a"]}}`)
 	up := caller.last.(*rpc.QueryApplyRequest)
 	if up.Op != rpc.QueryUpdate || up.Query.ID != "path" || up.Query.Name != "n" || up.Query.Service.Tags[0] != "a" || up.Datacenter != "dc2" {
-		t.Errorf("%+v", up)
+		t.Errorf("apply request = %+v, want an update in dc2 with the path's ID and the body's fields", up)
 	}
 	do(s, "DELETE", "/v1/query/path", "")
 	if down := caller.last.(*rpc.QueryApplyRequest); down.Op != rpc.QueryDelete || down.Query.ID != "path" {
-		t.Errorf("%+v", down)
+		t.Errorf("apply request = %+v, want a deletion of the path's ID", down)
 	}
 }
 
@@ -155,6 +155,6 @@ func TestQueryJSON(t *testing.T) {
 	var out api.PreparedQueryExecuteResponse
 	if err := json.Unmarshal([]byte(text(t, r)), &out); err != nil || out.Datacenter != "dc2" || out.Failovers != 1 || out.DNS.TTL != "5s" ||
 		len(out.Nodes) != 1 || out.Nodes[0].Node.Node != "n" || out.Nodes[0].Checks == nil {
-		t.Errorf("%+v, %v", out, err)
+		t.Errorf("execute reply = %+v, %v; want node n from dc2 after 1 failover, TTL 5s and checks that are not null", out, err)
 	}
 }

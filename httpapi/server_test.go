@@ -92,7 +92,7 @@ func TestStrangersPages(t *testing.T) {
 			at = socket
 		}
 		if status, text := raw(t, tt.network, at, tt.request); status != tt.want || !strings.Contains(text, tt.text) {
-			t.Errorf("%s %q: %d %s", tt.network, tt.request, status, text)
+			t.Errorf("%s request %q = %d %s, want %d with %q", tt.network, tt.request, status, text, tt.want, tt.text)
 		}
 	}
 	if f.last != nil {
@@ -106,7 +106,7 @@ func TestStrangersPages(t *testing.T) {
 			"text/plain\r\nContent-Length: 12\r\n\r\n{\"Node\":\"n\"}"},
 	} {
 		if status, text := raw(t, ok.network, ok.addr, ok.request); status != 200 {
-			t.Errorf("%q: %d %s", ok.request, status, text)
+			t.Errorf("request %q = %d %s, want 200", ok.request, status, text)
 		}
 	}
 	cfg := *s.config()
@@ -167,7 +167,7 @@ func TestConnsPerClient(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || r.StatusCode != 200 {
-			t.Fatalf("%v %v", r, err)
+			t.Fatalf("ReadResponse = %v, %v; want 200", r, err)
 		}
 	}
 	hold()
@@ -181,7 +181,7 @@ func TestConnsPerClient(t *testing.T) {
 		t.Fatalf("a third connection: %v %v", r, err)
 	}
 	if b, err := io.ReadAll(r.Body); err != nil || string(b) != tooManyConns {
-		t.Errorf("%q %v", b, err)
+		t.Errorf("body = %q, %v; want %q", b, err, tooManyConns)
 	}
 	_ = c.Close()
 	cfg := *s.config()

@@ -38,7 +38,7 @@ func TestSharedEncoding(t *testing.T) {
 		var got []*catalog.Instance
 		data, err := io.ReadAll(body)
 		if err != nil || json.Unmarshal(data, &got) != nil {
-			t.Fatalf("%.100q: %v", data, err)
+			t.Fatalf("body = %.100q, %v; want a JSON list of instances", data, err)
 		}
 		for _, i := range got {
 			nodes += i.Node.Name

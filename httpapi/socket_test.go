@@ -34,7 +34,7 @@ func TestUnixSocket(t *testing.T) {
 	}}}
 	r, err := client.Get("http://any/v1/status/leader")
 	if err != nil || r.StatusCode != http.StatusOK {
-		t.Fatalf("%v, %v", r, err)
+		t.Fatalf("GET over the Unix socket = %v, %v; want 200", r, err)
 	}
 	_ = r.Body.Close() // its status was all
 	client.CloseIdleConnections()

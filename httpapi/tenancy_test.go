@@ -21,12 +21,12 @@ func TestForeignTenancyIsRefused(t *testing.T) {
 	} {
 		r := do(s, tt.method, tt.path, "", tt.header, "team-a")
 		if got := text(t, r); r.StatusCode != 400 || !strings.Contains(got, tt.want) {
-			t.Errorf("%s %s: %d %s", tt.method, tt.path, r.StatusCode, got)
+			t.Errorf("%s %s = %d %s, want 400 with %q", tt.method, tt.path, r.StatusCode, got, tt.want)
 		}
 	}
 	for _, path := range []string{"/v1/status/leader?ns=&partition=default", "/v1/status/leader?ns=Default&peer=&sameness-group="} {
 		if r := do(s, "GET", path, "", "X-Consul-Namespace", "default"); r.StatusCode == 400 {
-			t.Errorf("%s: %s", path, text(t, r))
+			t.Errorf("GET %s = 400 %s, want the default tenancy to be accepted", path, text(t, r))
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestValidate(t *testing.T) {
 		}
 		change(&c)
 		if err := c.Validate(); !errors.Is(err, fault.Invalid) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Validate = %v, want an Invalid error", name, err)
 		}
 	}
 }

@@ -246,7 +246,7 @@ func TestAllMove(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, s := range pools[0].Servers() {
 			if !strings.HasPrefix(s.Addr.String(), "10.0.7.") || s.Status != gossip.StatusAlive {
-				t.Errorf("%+v", s)
+				t.Errorf("server = %+v, want it alive in 10.0.7.0/24", s)
 			}
 		}
 		closeAll(t, pools...)
@@ -329,7 +329,7 @@ func TestRetryMax(t *testing.T) {
 			t.Errorf("gave up after %v", took)
 		}
 		if !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), "retry_max") {
-			t.Errorf("%v", err)
+			t.Errorf("joining ended with %v, want an Unavailable error that names retry_max", err)
 		}
 		alone := l.config(2, true, "10.0.0.2")
 		alone.RetryMax = 1
@@ -366,7 +366,7 @@ func TestWrongDatacenter(t *testing.T) {
 		b := l.open(c)
 		_, err := b.Join(t.Context(), []string{"10.0.0.1"})
 		if err == nil || !strings.Contains(err.Error(), "part of wrong datacenter 'dc1'") {
-			t.Errorf("%v", err)
+			t.Errorf("Join from dc2 = %v, want an error about the wrong datacenter", err)
 		}
 		time.Sleep(time.Minute)
 		if len(a.Members()) != 1 || len(b.Members()) != 1 {
@@ -401,19 +401,19 @@ func TestEventsAndServers(t *testing.T) {
 			t.Error(err)
 		}
 		if e := <-b.Events(); e.Kind != gossip.Updated || e.Member.Server.Cluster != "c-1" || e.Member.Server.Level != 4 {
-			t.Errorf("%+v", e)
+			t.Errorf("event = %+v, want Updated with cluster c-1 and level 4", e)
 		}
 		if err := a.UserEvent("x", nil, true); err != nil {
 			t.Error(err)
 		}
 		if e := <-b.Events(); e.Kind != gossip.User || e.User.Name != "x" {
-			t.Errorf("%+v", e)
+			t.Errorf("event = %+v, want the user event x", e)
 		}
 		if err := a.Leave(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if e := <-b.Events(); e.Kind != gossip.Left || e.Member.Status != gossip.StatusLeft {
-			t.Errorf("%+v", e)
+			t.Errorf("event = %+v, want Left with a member that has left", e)
 		}
 		closeAll(t, a, b)
 	})

@@ -42,7 +42,7 @@ func in(t *testing.T, command ...string) string {
 	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive", "LC_ALL=C"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
+		t.Fatalf("%s failed in the chroot: %v\n%s", strings.Join(command, " "), err, out)
 	}
 	return string(out)
 }

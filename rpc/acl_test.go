@@ -17,6 +17,6 @@ func TestFromRemoteKeepsItsWireName(t *testing.T) {
 	}
 	var in rpc.ACLResolveRequest
 	if err := cbor.Unmarshal(data, &in); err != nil || !in.FromRemote {
-		t.Errorf("%+v, %v", in, err)
+		t.Errorf("decoded request = %+v, %v; want FromRemote", in, err)
 	}
 }

@@ -120,7 +120,7 @@ func demo(t *testing.T, binary string) {
 	}
 	ended = true
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("%v\n%s\n%s", err, rest, errs.String())
+		t.Errorf("the script failed: %v\n%s\n%s", err, rest, errs.String())
 	}
 	for _, agent := range []string{"127.0.1.1", "127.0.1.100", "127.0.2.1", "127.0.2.100"} {
 		if c, err := net.Dial("tcp", net.JoinHostPort(agent, "8500")); err == nil {
@@ -147,7 +147,7 @@ func composed(t *testing.T) map[string][]string {
 		if list, ok := strings.CutPrefix(line, "    command: "); ok {
 			var args []string
 			if err := json.Unmarshal([]byte(list), &args); err != nil {
-				t.Fatalf("%s: %v", name, err)
+				t.Fatalf("decoding the arguments in %s failed: %v", name, err)
 			}
 			commands[name] = args
 		}
@@ -250,7 +250,7 @@ func image(t *testing.T, binary string) {
 		lists[strings.Fields(m[1])[0]] = list
 	}
 	if !slices.Equal(lists["ENTRYPOINT"], []string{"/bin/consul"}) || len(lists["CMD"]) == 0 || !strings.Contains(last, " /bin/consul\n") {
-		t.Fatalf("%v", lists)
+		t.Fatalf("the image's instructions = %v, want /bin/consul copied in and used as ENTRYPOINT, and a CMD", lists)
 	}
 	config := t.TempDir()
 	// The health check brings no token, and must pass all the same.

@@ -32,7 +32,7 @@ func TestDrainPreviewHidesServices(t *testing.T) {
 	}).Token
 	p := servertest.Do(t, m, rpc.DrainPreview, drainOfZone(m, token.SecretID)).Preview
 	if p.Nowhere != 2 || len(p.Services) != 1 || p.Services[0].Service != "db" {
-		t.Errorf("%+v", p)
+		t.Errorf("drain preview = %+v, want Nowhere 2 and only the service db", p)
 	}
 }
 

@@ -152,11 +152,11 @@ func TestMatrix(t *testing.T) {
 				got := !servertest.Refused(err)
 				if r.otherwise == "hidden" {
 					if err != nil {
-						t.Errorf("%s: %v", b.name, err)
+						t.Errorf("%s: the call failed with %v, want a filtered reply", b.name, err)
 					}
 					got = seen
 				} else if err != nil && got && errors.Is(err, context.DeadlineExceeded) {
-					t.Errorf("%s: %v", b.name, err) // it has not been answered at all
+					t.Errorf("%s: the call timed out: %v", b.name, err) // it has not been answered at all
 				}
 				if got != want {
 					t.Errorf("line %d: %s passes: %v, want %v (%v)", r.line, b.name, got, want, err)

@@ -82,7 +82,7 @@ func TestCoordinateBatches(t *testing.T) {
 		wait(1)
 		out, err := rpc.Call(t.Context(), s, rpc.CoordinateNodes, &rpc.CoordinateNodesRequest{})
 		if err != nil || len(out.Coordinates) != 2 || out.Coordinates[0].Coord.Vec[0] != 2 || out.Index != before+1 {
-			t.Errorf("%+v, %v", out, err)
+			t.Errorf("CoordinateNodes = %+v, %v; want 2 coordinates, the first at 2, and index %d", out, err, before+1)
 		}
 		updateCoordinate(t, s, "n1", 2)
 		wait(1)
@@ -91,7 +91,7 @@ func TestCoordinateBatches(t *testing.T) {
 		wait(2)
 		one, err := rpc.Call(t.Context(), s, rpc.CoordinateNode, &rpc.CoordinateNodeRequest{Node: "n1"})
 		if err != nil || len(one.Coordinates) != 1 || one.Coordinates[0].Coord.Vec[0] != 5 {
-			t.Errorf("%+v, %v", one, err)
+			t.Errorf("CoordinateNode(n1) = %+v, %v; want one coordinate at 5", one, err)
 		}
 	})
 }

@@ -90,7 +90,7 @@ func TestLoneCheckerAndNone(t *testing.T) {
 		l.set(rejecting, "db1:1")
 		l.quiet("without a checker", time.Hour)
 		if s := l.status(); s.Checks != 2 || len(s.Checkers) != 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("status = %+v, want 2 checks and no checkers", s)
 		}
 		l.start("a", servertest.Master)
 		time.Sleep(time.Second)

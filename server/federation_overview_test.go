@@ -80,7 +80,7 @@ func TestOverviewMergesLinksAndProblems(t *testing.T) {
 			t.Errorf("got\n%s", strings.Join(got, "\n"))
 		}
 		if sites := out.Datacenters[1:]; sites[2].Path != "link" || *sites[2].RTT != time.Millisecond || sites[3].Path != "direct" {
-			t.Errorf("%+v", sites[2:4])
+			t.Errorf("datacenters = %+v, want the first over a link with an RTT of 1ms, and the second direct", sites[2:4])
 		}
 		if !slices.ContainsFunc(out.Notes, func(n string) bool { return strings.Contains(n, "a server of dc1 are missing") }) {
 			t.Errorf("no note names the silent server: %v", out.Notes)

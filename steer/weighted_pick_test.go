@@ -91,7 +91,7 @@ func TestStickyMovesOnlyTheClientsOfALostInstance(t *testing.T) {
 // TestKeyIsStable guards the hash, because agents of different releases must give a client the same instance.
 func TestKeyIsStable(t *testing.T) {
 	if got := steer.Key("DC1", "node", "web"); got != 0xa6fd321cede909ca {
-		t.Errorf("%#x", got)
+		t.Errorf("Key = %#x, want 0xa6fd321cede909ca", got)
 	}
 }
 

@@ -19,7 +19,7 @@ func TestRequireLevel(t *testing.T) {
 		"an older server has gone":  {[]Candidate{current, {ID: "c", Level: 2, Status: "left"}}, true},
 	} {
 		if err := requireLevel(3, "a", members, c.pool); (err == nil) != c.want {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: requireLevel = %v, want success: %t", name, err, c.want)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func TestSameStates(t *testing.T) {
 		l, s := formedLab(t, "", nil)
 		out, err := s.Comparer().Compare(t.Context())
 		if err != nil || !out.Same || out.Agreed == "" || len(out.Servers) != 3 || s.Comparer().Diverged() != 0 {
-			t.Errorf("%+v, %v", out, err)
+			t.Errorf("Compare = %+v, %v; want 3 servers that agree", out, err)
 		}
 		if _, err := l.followers()[0].Comparer().Compare(t.Context()); err == nil {
 			t.Error("a follower compares")
@@ -144,7 +144,7 @@ func TestLeaderDiverges(t *testing.T) {
 		corrupt(t, s, "stray")
 		out, err := s.Comparer().Compare(t.Context())
 		if err != nil || out.Same || out.Agreed == "" {
-			t.Fatalf("%+v, %v", out, err)
+			t.Fatalf("Compare = %+v, %v; want a difference and an agreed checksum", out, err)
 		}
 		time.Sleep(2 * time.Minute)
 		if l.leader() == s {
@@ -173,7 +173,7 @@ func TestNoMajority(t *testing.T) {
 		}
 		out, err := s.Comparer().Compare(t.Context())
 		if err != nil || out.Same || out.Agreed != "" || s.Comparer().Diverged() != 3 {
-			t.Fatalf("%+v, %v", out, err)
+			t.Fatalf("Compare = %+v, %v; want 3 diverged servers and no agreed checksum", out, err)
 		}
 		time.Sleep(time.Minute)
 		for _, f := range l.followers() {

@@ -67,7 +67,7 @@ func TestLevelOfServerOutsideThePool(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := s.RequireLevel(capability.Steering); (err == nil) != tt.want {
-				t.Errorf("%+v: %v", tt, err)
+				t.Errorf("%+v: RequireLevel = %v, want success: %t", tt, err, tt.want)
 			}
 			if tt.version != version.Version && s.RequireLevel(capability.Continuity) == nil {
 				t.Errorf("%+v has the level of release 0.4.0", tt)

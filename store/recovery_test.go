@@ -43,7 +43,7 @@ func TestRecoveryAndReturn(t *testing.T) {
 		r, err := OpenRecovery(dir)
 		noError(t, err)
 		if r.Self != "a" || len(r.Servers) != 3 || r.Servers[2].Name != "c" {
-			t.Fatalf("%+v", r)
+			t.Fatalf("OpenRecovery = %+v, want server a of 3, with c last", r)
 		}
 		noError(t, r.Write(r.Servers[:1]))
 		noError(t, r.Close())

@@ -168,11 +168,11 @@ func verifyUnits(t *testing.T, dest string) {
 			t.Fatal(err)
 		}
 		if out, err := exec.Command(analyze, "verify", "--man=no", file).CombinedOutput(); err != nil || len(out) > 0 {
-			t.Errorf("%s: %v\n%s", unit, err, out)
+			t.Errorf("systemd-analyze verify %s = %v, want success without output:\n%s", unit, err, out)
 		}
 		out, err := exec.Command(analyze, "security", "--offline=true", "--no-pager", file).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", unit, err, out)
+			t.Fatalf("systemd-analyze security %s failed: %v\n%s", unit, err, out)
 		}
 		m := regexp.MustCompile(`Overall exposure level for \S+: ([0-9.]+)`).FindSubmatch(out)
 		if m == nil {

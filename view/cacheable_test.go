@@ -49,7 +49,7 @@ func TestDirectoryChanges(t *testing.T) {
 	s.apply(7, gone("a", "w"), gone("b", "w"))
 	lacks(view.KindService, "web", true)
 	if p := l.Validity("DC1"); p.Index != 7 || p.Session == 0 || p.Touch != 0 {
-		t.Errorf("%+v", p)
+		t.Errorf("Validity(DC1) = %+v, want index 7, a session and Touch 0", p)
 	}
 	if p := l.Validity("dc2"); p.Session != 0 {
 		t.Errorf("another datacenter: %+v", p)
@@ -81,7 +81,7 @@ func TestMirrorValidity(t *testing.T) {
 		_, st, err := m.Service(t.Context(), "", "web")
 		p := m.Validity("")
 		if err != nil || p.Session == 0 || st.Session != p.Session || p.Index != 5 || p.Touch <= 0 {
-			t.Fatalf("%+v %+v %v", p, st, err)
+			t.Fatalf("Validity = %+v, state of Service = %+v, %v; want the same session in both, index 5 and a positive Touch", p, st, err)
 		}
 		if m.Lacks("", view.KindService, []byte("web")) || !m.Lacks("", view.KindService, []byte("none")) || !m.Lacks("", view.KindNode, []byte("web")) {
 			t.Error("wrong about which names there are")

@@ -32,7 +32,7 @@ func TestMirrorAnswersMoreThanItSubscribesTo(t *testing.T) {
 				if got := say(m, t, fmt.Sprint("s", i)); got != fmt.Sprintf("s%d: a/i%d", i, i) {
 					wrong++
 					if wrong == 1 {
-						t.Errorf("%s: s%d: %s", when, i, got)
+						t.Errorf("%s: view of s%d = %s, want only a/i%d", when, i, got, i)
 					}
 				}
 			}

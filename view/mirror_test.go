@@ -450,7 +450,7 @@ func TestMirrorDenied(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		want(t, "nothing of it is left", say(m, t, "web"), "not ready")
 		if st := m.Stats(); st.Names != 0 {
-			t.Errorf("%+v", st)
+			t.Errorf("Stats() = %+v, want no names", st)
 		}
 	})
 }

@@ -109,7 +109,7 @@ func TestMirrorReachNameIsNobodys(t *testing.T) {
 		m := newMirror(t, newNetwork(s))
 		synctest.Wait()
 		if n, _, err := m.Node(t.Context(), "", "\x00"); n != nil || err == nil {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("Node with an invalid name = %+v, %v; want only an error", n, err)
 		}
 		if err := m.WaitIndex(t.Context(), 5); err != nil {
 			t.Error(err)

@@ -437,7 +437,7 @@ func TestFirstAnswerOvertaken(t *testing.T) {
 		time.Sleep(1010 * time.Millisecond)
 		want(t, "db", ask(t, m, "db"), "db: a/d")
 		if st := m.Stats(); st.Sessions != 1 || st.Dropped != 0 {
-			t.Errorf("%+v", st)
+			t.Errorf("Stats() = %+v, want 1 session and nothing dropped", st)
 		}
 	})
 }

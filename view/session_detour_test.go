@@ -59,7 +59,7 @@ func TestRelayKeepsLimit(t *testing.T) {
 				defer s.Close()
 			}
 			if !errors.Is(err, tt.want) {
-				t.Errorf("%+v: %v", tt, err)
+				t.Errorf("%+v: opening the session = %v, want %v", tt, err, tt.want)
 			}
 		})
 	}

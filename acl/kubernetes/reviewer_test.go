@@ -99,7 +99,7 @@ func TestProve(t *testing.T) {
 	r := reviewer(t, c.config())
 	p, err := r.Prove(t.Context(), webJWT)
 	if err != nil || *p.ServiceAccount != (acl.ServiceAccount{Namespace: "prod", Name: "web", UID: "u-1"}) {
-		t.Fatalf("%+v, %v", p, err)
+		t.Fatalf("Prove = %+v, %v; want the service account prod/web with UID u-1", p, err)
 	}
 	c.account = says(200, strings.Replace(goodAccount, `"other":"x"`, `"consul.hashicorp.com/service-name":"shop"`, 1))
 	if p, err = r.Prove(t.Context(), webJWT); err != nil || *p.ServiceAccount != (acl.ServiceAccount{Namespace: "prod", Name: "shop", UID: "u-1"}) {
@@ -206,7 +206,7 @@ func TestForeignServer(t *testing.T) {
 		config := c.config()
 		config["CACert"] = ca
 		if p, err := reviewer(t, config).Prove(t.Context(), webJWT); err == nil || !strings.Contains(err.Error(), "certificate") {
-			t.Errorf("%s: %+v, %v", name, p, err)
+			t.Errorf("%s: Prove = %+v, %v; want a certificate error", name, p, err)
 		}
 	}
 	if len(c.seen) != 0 {

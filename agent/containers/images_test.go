@@ -27,7 +27,7 @@ func TestImageIsRemembered(t *testing.T) {
 		m.want("after both have restarted", "a")
 		m.wantLines("only its image gives it a name", "only its image gives it a name")
 		if saved, err := os.ReadFile(m.source.cfg.File); err != nil || strings.Contains(string(saved), "secret") {
-			t.Errorf("%s, %v", saved, err)
+			t.Errorf("saved file = %s, %v; want it without the secret", saved, err)
 		}
 	})
 }
@@ -65,7 +65,7 @@ func TestUnknownImage(t *testing.T) {
 			m.want("without the images", "old critical")
 			m.do(func() {
 				if in := m.owned["one:80"]; in == nil || in.Service.Name != "web-80" || in.Service.Port != 8081 {
-					t.Errorf("%v", m.owned)
+					t.Errorf("owned instances = %v, want one:80 as web-80 on port 8081", m.owned)
 				}
 				clear(m.broken)
 			})

@@ -123,7 +123,7 @@ func (m *mock) dial(context.Context, string, string) (net.Conn, error) {
 
 func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet {
-		m.t.Errorf("%s %s", r.Method, r.URL)
+		m.t.Errorf("the mock received %s %s, want only GET requests", r.Method, r.URL)
 	}
 	var broken http.HandlerFunc
 	var reply []byte

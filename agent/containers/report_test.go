@@ -47,7 +47,7 @@ func TestEventsApplyWithoutAnswers(t *testing.T) {
 				m.pass(time.Hour)
 				m.want("later", "quiet", "sick passing")
 				if s := m.source.Status(); s.Removed != 4 {
-					t.Errorf("%+v", s)
+					t.Errorf("Status() = %+v, want 4 removed", s)
 				}
 				m.start("killed", web)
 				m.start("stopped", web)

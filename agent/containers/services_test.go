@@ -249,7 +249,7 @@ func FuzzInstances(f *testing.F) {
 			s := in.Service
 			plain := &definition.Service{ID: s.ID, Name: s.Name, Tags: s.Tags, Address: s.Address, Port: s.Port, Meta: s.Meta, Checks: s.Checks}
 			if !reflect.DeepEqual(s, plain) || s.Validate() != nil || s.ValidateNames() != nil || s.Name == catalog.ServiceConsul {
-				t.Fatalf("%+v", s)
+				t.Fatalf("derived service = %+v, want a valid service with only plain fields that is not named consul", s)
 			}
 			for _, d := range s.OwnChecks() {
 				checkStaysAt(t, words, &d, s)
@@ -260,7 +260,7 @@ func FuzzInstances(f *testing.F) {
 
 func checkStaysAt(t *testing.T, words string, d *definition.Check, s *definition.Service) {
 	if err := definition.ValidateCheck(d); err != nil || d.RunsCommands() || d.Interval+d.TTL < checks.MinInterval {
-		t.Fatalf("%+v: %v", d, err)
+		t.Fatalf("derived check = %+v, %v; want a valid check that runs no command and respects the minimum interval", d, err)
 	}
 	target := d.TCP + d.GRPC
 	if u, _ := url.Parse(d.HTTP); d.HTTP != "" {

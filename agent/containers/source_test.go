@@ -114,7 +114,7 @@ func TestEngineRestarts(t *testing.T) {
 		m.pass(lastRedial + 2*compareGap)
 		m.want("after its start", "b", "c")
 		if s := m.source.Status(); s.Error != "" || s.Written != 3 || s.Removed != 1 {
-			t.Errorf("%+v", s)
+			t.Errorf("Status() = %+v, want 3 written, 1 removed and no error", s)
 		}
 	})
 }
@@ -206,7 +206,7 @@ func TestBadContainers(t *testing.T) {
 		m.want("with bad labels", "good", "older")
 		m.wantLines("container name", "container port", "container image", `the container older already has the service ID "One"`)
 		if s := m.source.Status(); s.Troubled != 4 || s.Written != 2 {
-			t.Errorf("%+v", s)
+			t.Errorf("Status() = %+v, want 4 troubled and 2 written", s)
 		}
 		m.end("older")
 		m.emit("die", "older", "")

@@ -101,7 +101,7 @@ func TestReview(t *testing.T) {
 		rulesOf{"dns": `service "web" { policy = "read" }` + "\n" + `node_prefix "" { policy = "read" }`})
 	review, err := g.Review(t.Context())
 	if err != nil || len(review.Duties) != 2 {
-		t.Fatalf("%+v, %v", review, err)
+		t.Fatalf("Review = %+v, %v; want 2 duties", review, err)
 	}
 	if node := review.Duties[0]; !node.Refused || len(node.Lacks) != 1 {
 		t.Errorf("the agent token: %+v", node)

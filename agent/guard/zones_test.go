@@ -43,7 +43,8 @@ func TestReviewOfZones(t *testing.T) {
 	} {
 		g, _ := open(t, map[tokens.Kind]string{tokens.DNS: "dns"}, rules, func(d *Deps) { d.Caller = tt.servers })
 		if review, err := g.Review(t.Context()); err != nil || fmt.Sprint(review.Duties[1].Lacks) != tt.want {
-			t.Errorf("%s, %v: %+v, %v", tt.servers.name, tt.servers.err, review, err)
+			t.Errorf("servers %s, %v: Review = %+v, %v; want the second duty to lack %s",
+				tt.servers.name, tt.servers.err, review, err, tt.want)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestFallBack(t *testing.T) {
 	for want, got := range map[string]string{"agent": k.Agent(), "dns": k.DNS(),
 		"config_file_service_registration": k.FileServices(), "replication": k.Get(Replication)} {
 		if got != want {
-			t.Errorf("%s: %q", want, got)
+			t.Errorf("token = %q, want %q", got, want)
 		}
 	}
 	if !k.IsRecovery("agent_recovery") || k.IsRecovery("agent") || k.IsRecovery("") || new(Store).IsRecovery("") {
@@ -62,7 +62,7 @@ func TestPersist(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Fatalf("%v, %v", info, err)
+		t.Fatalf("Stat of the token file = %v, %v; want mode 0600", info, err)
 	}
 	k = open(t, files, dir, true)
 	if k.Default() != "set" || k.Agent() != "a" || k.DNS() != "dns" {
@@ -84,7 +84,7 @@ func TestPersist(t *testing.T) {
 			t.Fatal(err)
 		}
 		if k := open(t, files, dir, true); k.Default() != "d" {
-			t.Errorf("%q: %q", text, k.Default())
+			t.Errorf("with file %q, Default() = %q, want d", text, k.Default())
 		}
 		if left, err := os.ReadFile(path); err != nil || string(left) != text {
 			t.Errorf("%q was changed to %q", text, left)
@@ -105,6 +105,6 @@ func TestReload(t *testing.T) {
 	}
 	k.Reload(map[Kind]string{Default: "d", DNS: "n2"})
 	if k.Default() != "set" || k.DNS() != "n2" {
-		t.Errorf("%q %q", k.Default(), k.DNS())
+		t.Errorf("after Reload, Default() = %q and DNS() = %q; want set and n2", k.Default(), k.DNS())
 	}
 }

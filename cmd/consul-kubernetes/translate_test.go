@@ -175,7 +175,7 @@ func TestMetadataOfPodsYields(t *testing.T) {
 	list, _ := configOf(t).translate(shop(t, `"type":"ClusterIP"`, annotations))
 	meta := list.Wanted["shop_web_10.1.0.1_8080"].Meta
 	if wrong := definition.CheckMeta(meta, ""); len(wrong) > 0 || meta[metaRefKind] != "mine" || meta[metaRefName] != "web-1" {
-		t.Errorf("%v: %v", meta, wrong)
+		t.Errorf("CheckMeta(%v) = %v, want valid metadata that refers to kind mine and name web-1", meta, wrong)
 	}
 }
 
@@ -197,7 +197,7 @@ func TestNodePortFamilies(t *testing.T) {
 		}
 		problem := fmt.Sprint(list.Problems)
 		if slices.Sort(got); strings.Join(got, " ") != want || strings.Contains(problem, "no IPv6 address") != strings.Contains(families, "6") {
-			t.Errorf("%s: %v, %s", families, got, problem)
+			t.Errorf("families %s: addresses = %v, problems = %s; want %q, and a problem only with IPv6", families, got, problem, want)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestWrongFlags(t *testing.T) {
 	} {
 		name, _, _ := strings.Cut(flag, "=")
 		if _, err := parseConfig([]string{flag}, func(string) string { return "" }, io.Discard); !strings.Contains(fmt.Sprint(err), name) {
-			t.Errorf("%s: %v", flag, err)
+			t.Errorf("parseConfig(%s) = %v, want an error that names the flag", flag, err)
 		}
 	}
 }

@@ -115,7 +115,7 @@ func TestCombinationsOfFlags(t *testing.T) {
 	// A flag with its default value counts as not given.
 	for _, line := range []string{"kv get -keys -detailed=false a", "kv put -session= a b", "config list -kind k -token= -token-file=x"} {
 		if _, _, err := execute(t, strings.Fields(line)...); strings.Contains(err, "annot specify") || strings.Contains(err, "can only be used") {
-			t.Errorf("%s: %s", line, err)
+			t.Errorf("consul %s printed %q, want no conflict between flags", line, err)
 		}
 	}
 }
@@ -149,7 +149,7 @@ func TestVersionJSON(t *testing.T) {
 		RPC                                      struct{ Default, Min, Max int }
 	}
 	if err := json.Unmarshal([]byte(out), &v); err != nil || v.Version == "" || v.RPC.Default != 2 || v.RPC.Min != 2 || v.RPC.Max != 3 {
-		t.Errorf("%+v, %v", v, err)
+		t.Errorf("version output = %+v, %v; want a version and RPC protocols 2 to 3 with default 2", v, err)
 	}
 	if !regexp.MustCompile(`(?s)"Version".*"Revision".*"Prerelease".*"RPC"`).MatchString(out) {
 		t.Errorf("order of members: %s", out)
@@ -161,6 +161,6 @@ func TestKeygen(t *testing.T) {
 	_, b, _ := execute(t, "keygen")
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(a))
 	if err != nil || len(key) != gossipKeyBytes || a == b {
-		t.Errorf("%q, %q, %v", a, b, err)
+		t.Errorf("keygen printed %q and %q (decoding: %v), want two different keys of %d bytes", a, b, err, gossipKeyBytes)
 	}
 }

@@ -226,7 +226,7 @@ $`).MatchString(out) {
 		t.Errorf("left %q, %v", left, err)
 	}
 	if info, err := os.Stat("b.tar.gz"); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("%v, %v", info.Mode(), err)
+		t.Errorf("mode of b.tar.gz = %v, %v; want 0600", info.Mode(), err)
 	}
 }
 
@@ -284,7 +284,7 @@ func TestCompletion(t *testing.T) {
 		got := strings.Fields(string(out))
 		slices.Sort(got)
 		if err != nil || !slices.Equal(got, want) {
-			t.Errorf("%q: %q, %v", line, got, err)
+			t.Errorf("completion of %q = %q, %v; want %q", line, got, err, want)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func TestManual(t *testing.T) {
 		}
 		if page := string(text); !strings.HasPrefix(page, ".TH ") ||
 			!strings.Contains(page, "\n.SH SYNOPSIS\n.nf\nconsul "+strings.ReplaceAll(name, "-", `\-`)) {
-			t.Errorf("%s: %.200s", name, page)
+			t.Errorf("manual page of %s = %.200s, want a title line and a synopsis with the command", name, page)
 		}
 	}
 	for file, want := range map[string]string{
@@ -29,7 +29,7 @@ func TestManual(t *testing.T) {
 	} {
 		text, err := os.ReadFile(filepath.Join(dir, file))
 		if err != nil || !strings.Contains(string(text), want) {
-			t.Errorf("%s: %v, %s", file, err, text)
+			t.Errorf("reading %s gave %v, %s; want it to contain %q", file, err, text, want)
 		}
 	}
 	if _, out, _ := execute(t, "--help"); strings.Contains(out, "manual") {

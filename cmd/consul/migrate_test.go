@@ -60,7 +60,7 @@ func (s *side) call(method, path string, in, out any) {
 	s.t.Helper()
 	client := consulhttp.Client{URL: "http://" + s.addr, Token: s.token, Transport: http.DefaultTransport}
 	if _, err := client.Do(s.t.Context(), method, path, in, out); err != nil {
-		s.t.Fatalf("%s %s %.200s: %v", method, path, in, err)
+		s.t.Fatalf("request %s %s %.200s failed: %v", method, path, in, err)
 	}
 }
 

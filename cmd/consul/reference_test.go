@@ -65,7 +65,7 @@ func commandsPage(t *testing.T) string {
 		_, out, errs := execute(t, append(strings.Fields(name), "-h")...)
 		help := strings.TrimSpace(out)
 		if !strings.HasPrefix(help, "Usage: consul "+name) || errs != "" {
-			t.Errorf("%s -h: %q, %q", name, out, errs)
+			t.Errorf("consul %s -h printed %q and the errors %q, want only its usage", name, out, errs)
 		}
 		if about, flags, asks := strings.Cut(help, "\n\nHTTP API Options\n"); asks {
 			help = strings.TrimSpace(about) + "\n\nHTTP API Options: see above"

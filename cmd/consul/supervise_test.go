@@ -172,7 +172,7 @@ func TestChangeWhileStarting(t *testing.T) {
 			signals <- syscall.SIGTERM
 		}()
 		if code, err := p.supervise(signals); code != 0 || err != nil {
-			t.Errorf("%d, %v", code, err)
+			t.Errorf("supervise = %d, %v; want 0, nil", code, err)
 		}
 		if got := strings.Join(agent.calls, " "); got != "open READY=1 reload STOPPING=1 close" {
 			t.Errorf("did %q", got)

@@ -137,7 +137,7 @@ func TestAllListsHaveJSON(t *testing.T) {
 		}
 		line := fmt.Sprintf("%s %s -format=json -http-addr=%s:8500 -token-file=%s", name, arguments[name], m.Addr, m.token)
 		if _, out, errs := execute(t, strings.Fields(line)...); !json.Valid([]byte(out)) || out == "null\n" {
-			t.Errorf("%s: %s%s", name, out, errs)
+			t.Errorf("consul %s -format=json printed %s%s, want JSON other than null", name, out, errs)
 		}
 	}
 }

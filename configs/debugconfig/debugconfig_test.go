@@ -69,6 +69,6 @@ func TestPlainHidesSecrets(t *testing.T) {
 		Check  *definition.Service
 	}{"x", http.Header{"A": {"b"}}, time.Second, nil}))
 	if want := map[string]any{"Token": hidden, "Header": hidden, "Wait": "1s", "Check": nil}; !reflect.DeepEqual(got, want) {
-		t.Errorf("%v", got)
+		t.Errorf("debug configuration = %v, want %v", got, want)
 	}
 }

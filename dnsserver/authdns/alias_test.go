@@ -87,7 +87,7 @@ func TestTargetLoops(t *testing.T) {
 	for _, name := range []string{"a.service.consul.", "q.query.consul."} {
 		for _, qtype := range []uint16{dns.TypeA, dns.TypeSRV, dns.TypeANY} {
 			if r := z.Answer(t.Context(), z.Parse(name), qtype); len(r.Answer) == 0 || len(r.Answer)+len(r.Extra) > 4 {
-				t.Errorf("%s %s: %s", name, dns.Type(qtype), lines(r))
+				t.Errorf("Answer(%s %s) = %s, want an answer and at most 4 records in all", name, dns.Type(qtype), lines(r))
 			}
 		}
 	}

@@ -41,7 +41,8 @@ func TestNamesBelow(t *testing.T) {
 				want = dns.RcodeSuccess
 			}
 			if r.Rcode != want || len(r.Answer) != 0 || len(r.Ns) != 1 {
-				t.Errorf("%s %s: %s", name, dns.Type(qtype), lines(r))
+				t.Errorf("Answer(%s %s) = %s, want %s with only an authority record",
+					name, dns.Type(qtype), lines(r), dns.RcodeToString[want])
 				continue
 			}
 			if owner := r.Ns[0].Header().Name; !dns.IsSubDomain(owner, strings.ToLower(name)) {

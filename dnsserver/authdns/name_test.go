@@ -104,7 +104,7 @@ func TestParseNestedDomains(t *testing.T) {
 	z := authdns.New(authdns.Options{Settings: authdns.Settings{Domain: "corp.", AltDomain: "sd.corp.", Datacenter: "dc1"}}, nil, nil)
 	for name, want := range map[string]string{"web.service.sd.corp.": "sd.corp.", "web.service.corp.": "corp."} {
 		if got := z.Parse(name); got.Zone != want || got.Label != "web" {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("Parse(%s) = %+v, want label web in zone %s", name, got, want)
 		}
 	}
 }

@@ -257,7 +257,7 @@ func TestBugElsewhere(t *testing.T) {
 					t.Errorf("%s: recovered %v", name, v)
 				}
 			}()
-			t.Errorf("%s: %s", name, lines(z.Answer(t.Context(), z.Parse(name), dns.TypeA)))
+			t.Errorf("Answer(%s) = %s, want a panic", name, lines(z.Answer(t.Context(), z.Parse(name), dns.TypeA)))
 		}()
 	}
 }

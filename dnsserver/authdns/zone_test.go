@@ -181,7 +181,7 @@ func TestTTL(t *testing.T) {
 		z := newZone(opt, inst("n", "10.0.0.1", name, "", 1))
 		owner := name + ".service.consul."
 		if got := lines(z.Answer(t.Context(), z.Parse(owner), dns.TypeA)); got != "NOERROR\n"+owner+" "+ttl+" IN A 10.0.0.1" {
-			t.Errorf("%s: %s", name, got)
+			t.Errorf("Answer for %s = %s, want one A record with TTL %s", name, got, ttl)
 		}
 	}
 }
@@ -264,7 +264,7 @@ func TestStale(t *testing.T) {
 	s := &source{state: view.State{Stale: true}, service: &view.Service{Instances: []*catalog.Instance{inst("n", "10.0.0.1", "web", "", 1)}}}
 	z := authdns.New(options(), s, keepOrder)
 	if r := z.Answer(t.Context(), z.Parse("web.service.consul."), dns.TypeA); !r.Stale || r.Rcode != dns.RcodeSuccess {
-		t.Errorf("%+v", r)
+		t.Errorf("Answer = %+v, want a stale NOERROR", r)
 	}
 	if !authdns.New(options(), s, keepOrder).Remote(z.Parse("web.service.dc2.consul.")) {
 		t.Error("dc2 is not remote")
@@ -293,7 +293,7 @@ func TestTranslateWAN(t *testing.T) {
 		opt.TranslateWANAddrs = tt.translate
 		z := authdns.New(opt, s, keepOrder)
 		if got := lines(z.Answer(t.Context(), z.Parse(tt.name), tt.qtype)); !strings.HasSuffix(got, " "+tt.want) {
-			t.Errorf("%s: %s", tt.name, got)
+			t.Errorf("Answer(%s) = %s, want it to end with %q", tt.name, got, tt.want)
 		}
 	}
 }
@@ -317,7 +317,7 @@ func TestExplicitWAN(t *testing.T) {
 			z := authdns.New(opt, &source{service: &view.Service{Instances: []*catalog.Instance{i}}}, keepOrder)
 			r := z.Answer(t.Context(), z.Parse("web.service.dc2.consul."), dns.TypeSRV)
 			if srv := r.Answer[0].(*dns.SRV); srv.Target != tt.want || srv.Port != port {
-				t.Errorf("%+v: %v", tt, srv)
+				t.Errorf("%+v: SRV record = %v, want target %s and port %d", tt, srv, tt.want, port)
 			}
 		}
 	}
@@ -339,7 +339,7 @@ func TestTargetsAreHostNames(t *testing.T) {
 		for _, qtype := range []uint16{dns.TypeSRV, dns.TypeHTTPS} {
 			got := lines(z.Answer(t.Context(), z.Parse("web.service.consul."), qtype))
 			if strings.Count(got, " "+want) != 2 || !strings.HasSuffix(got, " A 10.0.0.1") {
-				t.Errorf("%s: %s", node, got)
+				t.Errorf("Answer for node %s = %s, want %s twice and the A record last", node, got, want)
 			}
 		}
 	}

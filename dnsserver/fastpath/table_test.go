@@ -35,7 +35,7 @@ func TestTable(t *testing.T) {
 		}
 		for i := range n {
 			if got, ok := find(tab, fmt.Sprint("key ", i)); !ok || got != fmt.Sprint("answer ", i, round) {
-				t.Fatalf("%d: %q", i, got)
+				t.Fatalf("find(key %d) = %q, want %q", i, got, fmt.Sprint("answer ", i, round))
 			}
 		}
 		if got, _ := tab.Stats(); got != n {

@@ -88,7 +88,7 @@ func TestParse(t *testing.T) {
 		var q fastpath.Query
 		b := packed(t, tt.name, tt.change)
 		if got := fastpath.Parse(b, &q); got != tt.ok {
-			t.Errorf("%s: %v", tt.what, got)
+			t.Errorf("%s: Parse = %v, want %v", tt.what, got, tt.ok)
 			continue
 		}
 		if tt.ok && q.End > len(b) {
@@ -126,10 +126,10 @@ func FuzzParse(f *testing.F) {
 		}
 		var m dns.Msg
 		if err := m.Unpack(msg); err != nil || len(m.Question) != 1 || m.Question[0].Qtype != q.Type || m.Question[0].Qclass != dns.ClassINET {
-			t.Fatalf("%v: %v", err, &m)
+			t.Fatalf("Unpack = %v, %v; want one question of class IN with the type that Parse found", err, &m)
 		}
 		if o := m.IsEdns0(); (o != nil) != q.EDNS || (o != nil && max(int(o.UDPSize()), 512) != q.Size) {
-			t.Fatalf("%+v: %v", q, &m)
+			t.Fatalf("Parse = %+v, want the EDNS presence and size of %v", q, &m)
 		}
 		if got := binary.BigEndian.Uint16(q.Key[q.KeyLen-2:]); got != q.Type {
 			t.Fatalf("the key says type %d", got)
@@ -146,7 +146,7 @@ func FuzzParse(f *testing.F) {
 		copy(out, msg)
 		if n, ok := negative.Write(out, &q, r); ok {
 			if err := m.Unpack(out[:n]); err != nil || m.Rcode != dns.RcodeNameError || len(m.Ns) != 1 {
-				t.Fatalf("%v: %v", err, &m)
+				t.Fatalf("Unpack of the negative reply = %v, %v; want NXDOMAIN with one authority record", err, &m)
 			}
 			if echo, scope := subnetOf(&m); echo != asked || int(scope) != max(asked.Bits(), 0) {
 				t.Fatalf("the reply has the subnet %v and the scope %d, want %v", echo, scope, asked)

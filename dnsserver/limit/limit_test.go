@@ -117,7 +117,7 @@ func TestNetwork(t *testing.T) {
 		"192.0.2.7": "192.0.2.0", "::ffff:192.0.2.7": "192.0.2.0", "2001:db8:1:2ff:3::4": "2001:db8:1:200::", "fe80::1%eth0": "fe80::",
 	} {
 		if got := limit.Network(netip.MustParseAddr(a)); got != netip.MustParseAddr(want) {
-			t.Errorf("%s: %v", a, got)
+			t.Errorf("Network(%s) = %v, want %s", a, got, want)
 		}
 	}
 	if got := limit.Network(netip.Addr{}); !got.IsValid() {

@@ -200,7 +200,7 @@ func TestTap(t *testing.T) {
 		_ = r.c.Close()
 		c := o.Counts()
 		if c.Tapped+c.TapDropped != 4 || c.Tapped < 2 {
-			t.Errorf("%+v", c)
+			t.Errorf("Counts() = %+v, want 4 tapped or dropped, at least 2 of them tapped", c)
 		}
 	})
 }
@@ -254,11 +254,11 @@ func TestQueryLog(t *testing.T) {
 	}
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
 	if len(lines) != 2 || o.Counts().Logged != 2 {
-		t.Fatalf("%q", lines)
+		t.Fatalf("query log = %q, want 2 lines, both counted", lines)
 	}
 	var got, broken entry
 	if json.Unmarshal([]byte(lines[0]), &got) != nil || json.Unmarshal([]byte(lines[1]), &broken) != nil {
-		t.Fatalf("%q", lines)
+		t.Fatalf("query log = %q, want 2 lines of JSON", lines)
 	}
 	want := entry{
 		Time: e.QueryTime.UTC(), Client: "192.0.2.1:5353", Door: "udp", Name: "web\\\"\\010.consul.",
@@ -268,10 +268,10 @@ func TestQueryLog(t *testing.T) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
 	if broken.Name != "" || broken.Status != "none" {
-		t.Errorf("%+v", broken)
+		t.Errorf("entry for the broken query = %+v, want no name and status none", broken)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("%v %v", info.Mode(), err)
+		t.Errorf("mode of the query log = %v, %v; want 0600", info.Mode(), err)
 	}
 }
 
@@ -295,7 +295,7 @@ func TestQueryLogSample(t *testing.T) {
 		t.Errorf("%d lines", n)
 	}
 	if text := lines.All()[0].ContextMap()["name"]; text != "web.consul." {
-		t.Errorf("%v", text)
+		t.Errorf("logged name = %v, want web.consul.", text)
 	}
 }
 
@@ -348,7 +348,7 @@ func TestTop(t *testing.T) {
 	}
 	sum := top.Summary(10, now.Add(10*time.Second))
 	if sum.Questions != 200_000 || len(sum.Names) != 10 || sum.Seconds != 10 {
-		t.Fatalf("%+v", sum)
+		t.Fatalf("Summary = %+v, want 200000 questions, 10 names and 10 seconds", sum)
 	}
 	for i, c := range sum.Names {
 		if want := fmt.Sprintf("hot%d.service.consul.", hot-i); c.Name != want || c.Type != "SRV" || c.Status != "NXDOMAIN" {

@@ -38,7 +38,7 @@ func TestSavedDrainEndsWithoutServers(t *testing.T) {
 			res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"})
 			_ = c.Close()
 			if err != nil || res.Candidates == nil {
-				t.Fatalf("%+v, %v", res, err)
+				t.Fatalf("Execute = %+v, %v; want candidates", res, err)
 			}
 			if got, _ := res.Candidates.Draw(steer.Client{}, time.Now(), nil); got != want {
 				t.Errorf("%s answers, want %s", got, want)

@@ -67,7 +67,7 @@ func TestServes(t *testing.T) {
 		"8.8.8.8": false, "::ffff:10.0.0.1": true, "::ffff:8.8.8.8": false,
 	} {
 		if got := r.Serves(netip.MustParseAddr(a)); got != want {
-			t.Errorf("%s: %v", a, got)
+			t.Errorf("Serves(%s) = %v, want %v", a, got, want)
 		}
 	}
 	if r.Serves(netip.Addr{}) {

@@ -56,7 +56,7 @@ func FuzzReply(f *testing.F) {
 			}
 		}
 		if s := r.Stats(); s.Panics != 0 || s.Bytes > 4096 || s.InFlight != 0 {
-			t.Fatalf("%+v", s)
+			t.Fatalf("Stats() = %+v, want no panics, at most 4096 bytes and nothing in flight", s)
 		}
 	})
 }

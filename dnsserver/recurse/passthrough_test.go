@@ -86,7 +86,7 @@ func TestRelayRefusesNonsense(t *testing.T) {
 	r := newRecursor(t, &network{}, nil)
 	for _, wire := range [][]byte{nil, make([]byte, 12), mirrored(signed(t, true))} {
 		if _, err := r.PassThrough(t.Context(), routed("x", one).Route, netip.Addr{}, wire, false); !errors.Is(err, fault.Invalid) {
-			t.Errorf("%x: %v", wire, err)
+			t.Errorf("PassThrough(%x) = %v, want an Invalid error", wire, err)
 		}
 	}
 }

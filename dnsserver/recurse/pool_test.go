@@ -177,7 +177,7 @@ func (s *secure) recursor(t *testing.T, address string) *Recursor {
 func resolve(t *testing.T, r *Recursor, name string) {
 	t.Helper()
 	if a := r.Ask(t.Context(), query(name, dns.TypeA)); a.Msg == nil || len(a.Msg.Answer) != 1 || a.Msg.Answer[0].Header().Name != name {
-		t.Errorf("%s: %q, %v", name, texts(a), a.Err)
+		t.Errorf("Ask(%s) = %q, %v; want one record for that name", name, texts(a), a.Err)
 	}
 }
 
@@ -251,7 +251,7 @@ func TestEncryptedRefusals(t *testing.T) {
 			cases[cause] = r
 			for range 20 {
 				if a := r.Ask(t.Context(), query("x.example.com.", dns.TypeA)); a.Err == nil || !strings.Contains(a.Err.Error(), cause) {
-					t.Fatalf("%s: %q, %v", cause, texts(a), a.Err)
+					t.Fatalf("Ask = %q, %v; want an error with %q", texts(a), a.Err, cause)
 				}
 			}
 			if s.warnings(secureIP+":853", cause) != 1 || s.warnings() != 1 || len(s.log()) > 0 {

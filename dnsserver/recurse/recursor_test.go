@@ -309,13 +309,13 @@ func TestShared(t *testing.T) {
 			}
 			wg.Go(func() {
 				if a := r.Ask(t.Context(), query(name, dns.TypeA)); a.Msg == nil || a.Msg.Answer[0].Header().Name != name {
-					t.Errorf("%s: %v", name, a)
+					t.Errorf("Ask(%s) = %v, want a record for that name", name, a)
 				}
 			})
 		}
 		wg.Wait()
 		if s := r.Stats(); s.Sent != 1 || s.Shared != 99 || s.InFlight != 0 {
-			t.Errorf("%+v", s)
+			t.Errorf("Stats() = %+v, want 1 sent, 99 shared and none in flight", s)
 		}
 	})
 }
@@ -417,7 +417,7 @@ func TestLoop(t *testing.T) {
 					t.Errorf("%+v after %v", a, since(start))
 				}
 				if s := r.Stats(); s.Loops != tt.loops || s.Sent > 2 || s.InFlight != 0 {
-					t.Errorf("%+v", s)
+					t.Errorf("Stats() = %+v, want %d loops, at most 2 sent and none in flight", s, tt.loops)
 				}
 				r.mu.Lock()
 				if len(r.sent) != 0 {

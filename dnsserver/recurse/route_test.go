@@ -44,7 +44,7 @@ func TestRouteWithoutServers(t *testing.T) {
 		start := time.Now()
 		for _, q := range []Query{routed("a"), routed("b", self), routed("c", "127.0.0.1", self)} {
 			if a := r.Ask(t.Context(), q); a.Err == nil || !strings.Contains(a.Err.Error(), "example.com.") {
-				t.Errorf("%v: %+v", q.Route, a)
+				t.Errorf("Ask with route %v = %+v, want an error that names example.com.", q.Route, a)
 			}
 		}
 		if a := r.Ask(t.Context(), routed("x", self, two)); !slices.Equal(texts(a), []string{anA}) {

@@ -122,7 +122,7 @@ func TestNotifyAgain(t *testing.T) {
 			t.Errorf("notified %s, want %s", got, want)
 		}
 		if c := st.s.Counts(); c.Notified != 1 || c.NotifyFailed != 4 {
-			t.Errorf("%+v", c)
+			t.Errorf("Counts() = %+v, want 1 notified and 4 failed", c)
 		}
 	})
 }

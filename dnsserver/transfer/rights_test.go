@@ -56,7 +56,7 @@ func TestRights(t *testing.T) {
 			t.Helper()
 			for _, m := range []*dns.Msg{axfr(), ixfr(1)} {
 				if rrs, err := st.fetch(t, m, nil); err == nil || len(rrs) > 0 {
-					t.Errorf("%s: %v, %v", what, rrs, err)
+					t.Errorf("%s: transfer = %v, %v; want an error and no records", what, rrs, err)
 				}
 			}
 			if r := st.s.ServeUDP(t.Context(), ixfr(1), nil, netip.MustParseAddr("192.0.2.7")); r.Rcode != dns.RcodeServerFailure {

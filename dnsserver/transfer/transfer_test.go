@@ -384,7 +384,7 @@ func TestBounds(t *testing.T) {
 		}
 		_ = here.Close()
 		if c := st.s.Counts(); c.Broken != 1 || c.Full != 0 {
-			t.Errorf("%+v", c)
+			t.Errorf("Counts() = %+v, want 1 broken transfer and no full one", c)
 		}
 		if _, err := st.fetch(t, axfr(), nil); err != nil {
 			t.Error(err)

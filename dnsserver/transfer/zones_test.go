@@ -111,7 +111,7 @@ func TestZoneContent(t *testing.T) {
 		t.Errorf("over UDP: %v", r)
 	}
 	if c := st.s.Counts(); c != (Counts{Full: 3}) {
-		t.Errorf("%+v", c)
+		t.Errorf("Counts() = %+v, want only 3 full transfers", c)
 	}
 }
 

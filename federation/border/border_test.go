@@ -65,7 +65,7 @@ func TestNoOperationSendsItsTokenToBranch(t *testing.T) {
 			in = rpc.WithToken(in, "secret")
 		}
 		if err := branch.Call(t.Context(), name, in, op.NewOut()); err != nil && !errors.Is(err, fault.Denied) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Call(%s) = %v, want success or Denied", name, err)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func FuzzImport(f *testing.F) {
 			}
 		}
 		if _, err := Remove(t.Context(), m); err != nil || len(m.Nodes()) != 1 || m.Nodes()[0].ModifyIndex != 1 {
-			t.Errorf("%v, %v", m.Nodes(), err)
+			t.Errorf("after Remove, nodes = %v, %v; want one unchanged node", m.Nodes(), err)
 		}
 	})
 }

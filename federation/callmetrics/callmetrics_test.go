@@ -133,7 +133,7 @@ func TestWaits(t *testing.T) {
 		&rpc.NodeRequest{ReadOptions: o}, &rpc.ChecksRequest{ReadOptions: o}, &rpc.StateRequest{ReadOptions: o},
 	} {
 		if !waits(in) {
-			t.Errorf("%T", in)
+			t.Errorf("waits(%T) = false, want true", in)
 		}
 	}
 	if waits(&rpc.RegisterRequest{}) || waits(&rpc.NodesRequest{}) {

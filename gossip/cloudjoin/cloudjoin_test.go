@@ -45,7 +45,7 @@ func TestCheck(t *testing.T) {
 	for _, item := range []string{"provider=", `provider=""`, "provider=aws s3cret",
 		"provider=aws a=s3cret=", `provider=aws a="s3cret`, "provider=aws a=1 a=s3cret"} {
 		if err := Check(item); err == nil || strings.Contains(err.Error(), "s3cret") {
-			t.Errorf("%s: %v", item, err)
+			t.Errorf("Check(%s) = %v, want an error without the secret", item, err)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func FuzzParse(f *testing.F) {
 		_ = Check(value) // must not panic
 		got, err := parse("key=" + strconv.Quote(value) + "  provider=aws")
 		if err != nil || got["key"] != value || got["provider"] != "aws" {
-			t.Errorf("%q: %q, %v", value, got, err)
+			t.Errorf("parse with value %q = %q, %v; want that value and provider aws", value, got, err)
 		}
 	})
 }

@@ -71,7 +71,7 @@ func TestOlderEndpoints(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e := info(id); e.Type != "management" {
-		t.Errorf("%+v", e)
+		t.Errorf("legacy token = %+v, want type management", e)
 	}
 	if e := info(twin); e.Name != "app2" || e.Type != "client" {
 		t.Errorf("the clone changed too: %+v", e)

@@ -79,7 +79,7 @@ func TestQuery(t *testing.T) {
 		}
 		if status == http.StatusOK &&
 			(!bytes.Equal(w.Body.Bytes(), msg) || w.Header().Get("Content-Type") != media || w.Header().Get("Cache-Control") != "max-age=7") {
-			t.Errorf("%s: %v %q", tt.method, w.Header(), w.Body)
+			t.Errorf("reply to %s = %v %q, want the DNS message with its media type and max-age=7", tt.method, w.Header(), w.Body)
 		}
 	}
 }
@@ -97,12 +97,12 @@ func TestExplain(t *testing.T) {
 		v, err := handlers{echo{}}.explain(nil, r, &edge.Base{Settings: func() edge.Settings { return edge.Settings{} }})
 		if tt.name == "" {
 			if edge.StatusOf(err) != http.StatusBadRequest {
-				t.Errorf("%+v: %v, %v", tt, v, err)
+				t.Errorf("%+v: explain = %v, %v; want status 400", tt, v, err)
 			}
 			continue
 		}
 		if e, ok := v.(explainReply); err != nil || !ok || e.Name != tt.name || e.Type != tt.qtype {
-			t.Errorf("%+v: %+v, %v", tt, v, err)
+			t.Errorf("%+v: explain = %+v, %v; want the case's name and type", tt, v, err)
 		}
 	}
 }
@@ -119,12 +119,12 @@ func TestTop(t *testing.T) {
 		v, err := Top(echo{})(nil, r)
 		if tt.n == 0 {
 			if edge.StatusOf(err) != http.StatusBadRequest {
-				t.Errorf("%+v: %v, %v", tt, v, err)
+				t.Errorf("%+v: Top = %v, %v; want status 400", tt, v, err)
 			}
 			continue
 		}
 		if s, ok := v.(observe.Summary); err != nil || !ok || s.Questions != tt.n {
-			t.Errorf("%+v: %+v, %v", tt, v, err)
+			t.Errorf("%+v: Top = %+v, %v; want %d questions", tt, v, err, tt.n)
 		}
 	}
 }
@@ -194,10 +194,10 @@ func TestHidden(t *testing.T) {
 			}
 			hidden := e.Instances[1:]
 			if len(hidden) != tt.hidden || (e.Note != "") != tt.note {
-				t.Fatalf("%+v", e)
+				t.Fatalf("explanation = %+v, want %d hidden instances, note: %t", e, tt.hidden, tt.note)
 			}
 			if len(hidden) == 1 && (hidden[0].Node != "n2" || hidden[0].Given || hidden[0].Reason != hiddenReason || hidden[0].Address != "10.0.0.1") {
-				t.Errorf("%+v", hidden[0])
+				t.Errorf("hidden instance = %+v, want n2 at 10.0.0.1, left out with the reason %q", hidden[0], hiddenReason)
 			}
 		})
 	}

@@ -131,7 +131,7 @@ func TestToken(t *testing.T) {
 		r.Header.Set("X-Consul-Token", tt.header)
 		r.Header.Set("Authorization", tt.bearer)
 		if got := Token(r); got != tt.want {
-			t.Errorf("%+v: %q", tt, got)
+			t.Errorf("%+v: Token = %q, want %q", tt, got, tt.want)
 		}
 	}
 }
@@ -244,11 +244,11 @@ func TestSetMeta(t *testing.T) {
 func TestItemAndList(t *testing.T) {
 	r := httptest.NewRequest("GET", "/", nil)
 	if v, err := Item(r, "Missing it"); v != "" || err == nil || err.Error() != "Missing it" || StatusOf(err) != 400 {
-		t.Errorf("%q %v", v, err)
+		t.Errorf("Item without a value = %q, %v; want status 400 with the given message", v, err)
 	}
 	r.SetPathValue("item", "a/b")
 	if v, err := Item(r, "Missing it"); v != "a/b" || err != nil {
-		t.Errorf("%q %v", v, err)
+		t.Errorf("Item = %q, %v; want a/b", v, err)
 	}
 	for want, list := range map[string][]int{"[]": nil, "[1]": {1}} {
 		if got, err := json.Marshal(List(list)); err != nil || string(got) != want {

@@ -219,7 +219,7 @@ func TestAsked(t *testing.T) {
 			status, _, text := do(t, c, nil, tt.method, tt.target, tt.body)
 			// Nobody answered, so that a single key is missing.
 			if status != 200 && status != 404 {
-				t.Errorf("%d %q", status, text)
+				t.Errorf("%s %s = %d %q, want 200 or 404", tt.method, tt.target, status, text)
 			}
 			got, err := json.Marshal(c.in)
 			if err != nil {

@@ -140,7 +140,7 @@ func TestPassedOn(t *testing.T) {
 		"X-Consul-Token", "secret", "Authorization", "Bearer secret", "Cookie", "c=secret", "X-Scope-OrgID",
 		"mine", "Accept", "text/html", "X-Other", "secret", "Referer", "http://secret/")
 	if err != nil || resp.StatusCode != http.StatusOK || body != `{"status":"success"}` || resp.Header.Get("Content-Type") != "application/json" {
-		t.Errorf("%v %s, %v", resp, body, err)
+		t.Errorf("proxied query = %v %s, %v; want 200 with the backend's JSON", resp, body, err)
 	}
 	if resp.Header.Get("Content-Security-Policy") != responsePolicy || resp.Header.Get("Set-Cookie") != "" || resp.Header.Get("Cache-Control") != "no-store" {
 		t.Errorf("header %v", resp.Header)
@@ -186,10 +186,10 @@ func TestAnswers(t *testing.T) {
 	} {
 		resp, body, err := get(t, at, tt.path)
 		if resp.StatusCode != tt.status || !strings.Contains(body, tt.text) || (err != nil) != tt.part {
-			t.Errorf("%s: %d %.100s, %v", tt.path, resp.StatusCode, body, err)
+			t.Errorf("GET %s = %d %.100s, %v; want %d with %q, error: %t", tt.path, resp.StatusCode, body, err, tt.status, tt.text, tt.part)
 		}
 		if (resp.StatusCode != 502 && resp.StatusCode != 0 && resp.Header.Get("Content-Security-Policy") != responsePolicy) || resp.Header.Get("Location") != "" {
-			t.Errorf("%s: %v", tt.path, resp.Header)
+			t.Errorf("headers of %s = %v, want the content security policy and no Location", tt.path, resp.Header)
 		}
 	}
 	for _, r := range b.requests() {
@@ -211,7 +211,7 @@ func TestOtherPaths(t *testing.T) {
 		// Paths that are not clean are redirected, as in the rest of the API.
 		resp, body, _ := get(t, at, path)
 		if resp.StatusCode != http.StatusForbidden && resp.StatusCode/100 != 3 {
-			t.Errorf("%s: %d %s", path, resp.StatusCode, body)
+			t.Errorf("GET %s = %d %s, want 403 or a redirect", path, resp.StatusCode, body)
 		}
 	}
 	nothing := agent(t, nil, Config{Base: b.URL})
@@ -266,7 +266,7 @@ func TestNoServer(t *testing.T) {
 	at := agent(t, nil, Config{Base: strings.Replace(b.URL, "http://", "http://user:pw@", 1), Paths: DefaultPaths()})
 	if resp, body, _ := get(t, at, "/api/v1/query"); resp.StatusCode != http.StatusBadGateway ||
 		!strings.Contains(body, "cannot be reached") || strings.Contains(body, "pw@") {
-		t.Errorf("%d %s", resp.StatusCode, body)
+		t.Errorf("query to a closed backend = %d %s, want 502 that gives the cause and hides the password", resp.StatusCode, body)
 	}
 }
 
@@ -309,7 +309,7 @@ func TestPatience(t *testing.T) {
 		for i, w := range answers {
 			if (i > 0 && (w.Code != http.StatusGatewayTimeout || !strings.Contains(w.Body.String(), "30s"))) ||
 				(i == 0 && w.Code != http.StatusInternalServerError) {
-				t.Errorf("%d: %d %s", i, w.Code, w.Body)
+				t.Errorf("request %d = %d %s, want 500 for request 0, and 504 after 30s for the others", i, w.Code, w.Body)
 			}
 		}
 		if len(p.slots) != 0 {

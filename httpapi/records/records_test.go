@@ -72,7 +72,7 @@ func TestServersWithoutZones(t *testing.T) {
 	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {
 		_, err := serve(t, func(any) error { return fault.Newf(fault.NotFound, "unknown operation") }, Own{}, method)
 		if edge.StatusOf(err) != http.StatusConflict || !strings.Contains(err.Error(), "upgrade the servers") {
-			t.Errorf("%s: %v", method, err)
+			t.Errorf("%s = %v, want 409 with advice to upgrade the servers", method, err)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (oldLeader) Call(_ context.Context, _ string, in, _ any) error {
 func TestLeaderWithoutZones(t *testing.T) {
 	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {
 		if _, err := serveBy(t, oldLeader{}, Own{}, method); edge.StatusOf(err) != http.StatusConflict {
-			t.Errorf("%s: %v", method, err)
+			t.Errorf("%s with an old leader = %v, want 409", method, err)
 		}
 	}
 }

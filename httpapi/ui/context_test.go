@@ -53,7 +53,7 @@ func TestDecider(t *testing.T) {
 		base := &edge.Base{Settings: func() edge.Settings { return edge.Settings{ACLDefaultPolicy: tt.fallback} }}
 		c := &call{app: &app{Deps: withStubs(Deps{Base: base})}, dc: "dc1"}
 		if got := fmt.Sprint(c.decider(acl.Permission{Resource: acl.Key, Access: acl.Write, Name: tt.key})(grants)); !strings.HasPrefix(got, tt.want) {
-			t.Errorf("%+v: %s", tt, got)
+			t.Errorf("%+v: decider = %s, want the prefix %q", tt, got, tt.want)
 		}
 	}
 }

@@ -24,14 +24,14 @@ func TestDashboard(t *testing.T) {
 		page := w.Body.String()
 		_, after, found := strings.Cut(page, `<a class="button" href="https://grafana`)
 		if found != (tt.want != "") || strings.Contains(page, "grafana") != found {
-			t.Errorf("%q, %s: %s", tt.template, tt.name, page)
+			t.Errorf("template %q, service %s: page = %s, want the dashboard link %q (none if empty)", tt.template, tt.name, page, tt.want)
 		}
 		href, rest, _ := strings.Cut("https://grafana"+after, `"`)
 		if found && (html.UnescapeString(href) != tt.want || !strings.HasPrefix(rest, ` target="_blank" rel="noopener noreferrer">`)) {
 			t.Errorf("%s leads to %s %.60s, want %s", tt.name, html.UnescapeString(href), rest, tt.want)
 		}
 		if w.Code != http.StatusOK || w.Header().Get("Content-Security-Policy") != policy || strings.Contains(policy, "grafana") {
-			t.Errorf("%s: %d %v", tt.name, w.Code, w.Header())
+			t.Errorf("page of %s = %d %v, want 200 with the unchanged content security policy", tt.name, w.Code, w.Header())
 		}
 		if other := get(h, "/ui/dc1/services").Body.String(); strings.Contains(other, "grafana") {
 			t.Errorf("%s: the list of services has a dashboard: %s", tt.name, other)

@@ -74,7 +74,7 @@ func TestNoSuggestionThatDNSCannotName(t *testing.T) {
 	} {
 		page := wordsOf(pageWith(t, w, &tt.explained, readsAll, "dns?name="+tt.Name))
 		if !strings.Contains(page, tt.want) || strings.Contains(page, "my.my") {
-			t.Errorf("%s: %s", tt.Name, page)
+			t.Errorf("page for %s = %s, want %q and no my.my", tt.Name, page, tt.want)
 		}
 	}
 }

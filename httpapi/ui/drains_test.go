@@ -26,7 +26,7 @@ func TestDrainOrder(t *testing.T) {
 		f, _ := url.ParseQuery(form)
 		got, err := drainOrder(f)
 		if (want == nil && fault.Of(err) != fault.Invalid) || (want != nil && (err != nil || !reflect.DeepEqual(got, *want))) {
-			t.Errorf("%s: %+v, %v", form, got, err)
+			t.Errorf("drainOrder(%s) = %+v, %v; want %+v (an Invalid error if nil)", form, got, err, want)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestFormWithUnknownOutcome(t *testing.T) {
 func TestLargeForm(t *testing.T) {
 	form := url.Values{"action": {"save"}, "key": {"a"}, "index": {"1"}, "value": {strings.Repeat("\r\n", 2<<20)}}
 	if r := post(serve(t, &world{}, false, Config{}), "/ui/dc1/kv/", form); !strings.Contains(r.Body.String(), "kv_max_value_size") {
-		t.Errorf("%d %.100s", r.Code, r.Body)
+		t.Errorf("saving a value that is too large = %d %.100s, want a mention of kv_max_value_size", r.Code, r.Body)
 	}
 }
 

@@ -140,7 +140,7 @@ func TestExamplesOfEntriesAreValid(t *testing.T) {
 		d.offerKinds(kind.Title)
 		filled := strings.NewReplacer(`Name = ""`, `Name = "web"`, `CIDR = ""`, `CIDR = "10.0.0.0/8"`).Replace(d.Fields[0].Value)
 		if e, err := parseEntry([]byte(filled)); err != nil || e.Kind != kind.Title {
-			t.Errorf("%s: %v", filled, err)
+			t.Errorf("parseEntry(%s) = %v, want an entry of kind %s", filled, err, kind.Title)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func TestOutageIsTheHeadline(t *testing.T) {
 		page = r.Body.String()
 		if !strings.Contains(page, "<h2>No server of dc1 answers") || !strings.Contains(page, "docs/guides/recovery.md") ||
 			strings.Contains(page, "Quorum") || r.Header().Get("X-Outage") != "" {
-			t.Errorf("%s: %s", path, wordsOf(page))
+			t.Errorf("page %s = %s, want the outage notice with the recovery guide, no quorum and no X-Outage header", path, wordsOf(page))
 		}
 	}
 }

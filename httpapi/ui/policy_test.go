@@ -58,7 +58,7 @@ func TestSplitOfForm(t *testing.T) {
 		legs, err := splitOf(f)
 		got, _ := json.Marshal(legs)
 		if (err == nil && string(got) != want) || (err != nil && !strings.Contains(err.Error(), want)) {
-			t.Errorf("%s: %s, %v", form, got, err)
+			t.Errorf("splitOf(%s) = %s, %v; want %s", form, got, err, want)
 		}
 	}
 }

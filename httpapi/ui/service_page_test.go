@@ -84,7 +84,7 @@ func TestConnectionsFollowRedirects(t *testing.T) {
 	for allowed, want := range map[string]string{"web-0": "denied", "new": "allowed"} {
 		p, err := peersOf(callOf(onlyAllowed{w, allowed}, redirectTo{service: "new"}, nil), new(page), "web-0")
 		if err != nil || len(p.Callers.Rows) != 1 || len(p.Upstreams.Rows) != 1 {
-			t.Fatalf("%+v, %v", p, err)
+			t.Fatalf("peersOf = %+v, %v; want one caller and one upstream", p, err)
 		}
 		if caller, upstream := p.Callers.Rows[0].Verdict.Text, p.Upstreams.Rows[0].Verdict.Text; caller != want || upstream != want {
 			t.Errorf("with an intention for %s, the caller is %s and the upstream %s", allowed, caller, upstream)

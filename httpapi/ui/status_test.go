@@ -141,7 +141,7 @@ func TestPagesDoNotWaitForLeader(t *testing.T) {
 	}
 	for _, path := range []string{"overview", "servers", "datacenters", "datacenters/dc1", "changes", "kv/", "kv/a/edit"} {
 		if _, err := routes[0].Handle(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/ui/dc1/"+path, nil)); err != nil {
-			t.Errorf("%s: %v", path, err)
+			t.Errorf("serving page %s failed: %v", path, err)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestStatusOfEarlierServers(t *testing.T) {
 	h := serve(t, &world{many: 2, name: "web", status: catalog.Critical, earlier: true, failing: rpc.FederationOverview.Name}, false, Config{})
 	for path, want := range map[string]string{"overview": "dc2 up", "datacenters": "did not report the paths", "datacenters/dc2": "dc2 up"} {
 		if r := get(h, "/ui/dc1/"+path); r.Code != http.StatusOK || !strings.Contains(wordsOf(r.Body.String()), want) {
-			t.Errorf("%s: %d %s", path, r.Code, wordsOf(r.Body.String()))
+			t.Errorf("page %s = %d %s, want 200 with %q", path, r.Code, wordsOf(r.Body.String()), want)
 		}
 	}
 }
@@ -176,7 +176,7 @@ func TestStatusOfEarlierServers(t *testing.T) {
 func TestOutageHasNoTransportError(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.NoRoute, fault.NoLeader} {
 		if p, _ := problemOf(fault.Newf(kind, "rpc error: code = Unavailable")); !p.Outage || strings.Contains(p.Text, "rpc") {
-			t.Errorf("%v: %+v", kind, p)
+			t.Errorf("problemOf(%v) = %+v, want an outage without the RPC error's text", kind, p)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestVotersOf(t *testing.T) {
 			raft.Servers = append(raft.Servers, &rpc.RaftServer{Node: name, Address: name + ":8300", Voter: true, Status: statuses[i]})
 		}
 		if got := fmt.Sprint(situation.VotersOf(raft, nil)); got != want {
-			t.Errorf("%q: %s", statuses, got)
+			t.Errorf("VotersOf(%q) = %s, want %s", statuses, got, want)
 		}
 	}
 }

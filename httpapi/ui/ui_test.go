@@ -382,7 +382,7 @@ func TestHostileNames(t *testing.T) {
 				t.Errorf("%.60s of %d × %d bytes has %d bytes", path, tt.many, len(tt.name), len(page))
 			}
 			if tt.denied && strings.HasPrefix(path, "dc1/kv") && (w.Code != http.StatusForbidden || !strings.Contains(page, "Not allowed")) {
-				t.Errorf("%.60s: %d", path, w.Code)
+				t.Errorf("page %.60s = %d, want 403 with Not allowed", path, w.Code)
 			}
 		}
 	}
@@ -396,7 +396,7 @@ func TestAssets(t *testing.T) {
 		"theme.js", "morph.js", "times.js", "highlight.js", "editor.js", "copy.js", "palette.js"} {
 		w := get(h, "/pages/.static/"+name)
 		if w.Code != http.StatusOK || w.Header().Get("Content-Type") == "" {
-			t.Errorf("%s: %d %v", name, w.Code, w.Header())
+			t.Errorf("static file %s = %d %v, want 200 with a content type", name, w.Code, w.Header())
 		}
 		if (strings.Contains(w.Body.String(), "http://") && name != "icon.svg") || strings.Contains(w.Body.String(), "https://") {
 			t.Errorf("%s refers to another site", name)
@@ -415,7 +415,7 @@ func TestAssets(t *testing.T) {
 	}
 	for _, path := range []string{".static/nothing.js", ".static/../ui.go", ".static/%2e%2e%2fui.go"} {
 		if w := get(h, "/pages/"+path); w.Code == http.StatusOK {
-			t.Errorf("%s: %d", path, w.Code)
+			t.Errorf("GET %s = %d, want a status other than 200", path, w.Code)
 		}
 	}
 }
@@ -441,7 +441,7 @@ func TestOldPaths(t *testing.T) {
 			got = fmt.Sprint(w.Code)
 		}
 		if path == "%zz" && w.Code == http.StatusOK {
-			t.Errorf("%s: %d", path, w.Code)
+			t.Errorf("GET %s = %d, want a status other than 200", path, w.Code)
 			continue
 		}
 		if path != "%zz" && got != want {
@@ -521,7 +521,7 @@ func TestEditable(t *testing.T) {
 	for text, want := range map[string]bool{"": true, "a\nb\n": true, "a\r\nb": true, "\tü": true,
 		"a\rb": false, "a\r\nb\n": false, "\x00": false, "\xff": false, "\x1b[0m": false} {
 		if editable(text) != want {
-			t.Errorf("%q: %t", text, !want)
+			t.Errorf("editable(%q) = %t, want %t", text, !want, want)
 		}
 	}
 }
@@ -547,7 +547,7 @@ func TestLogin(t *testing.T) {
 	for _, secret := range []string{"nobody's", "", "a b", strings.Repeat("x", 2000), "a\nb", "a;b"} {
 		w := post(h, "/ui/.login", url.Values{"token": {secret}})
 		if w.Header().Get("Set-Cookie") != "" || !strings.HasPrefix(w.Header().Get("Location"), "/ui/.login?failed=unknown") {
-			t.Errorf("%.20q: %v", secret, w.Header())
+			t.Errorf("login with %.20q has headers %v, want no cookie and a redirect to the failed login", secret, w.Header())
 		}
 	}
 	if w := post(h, "/ui/.logout", nil, tokenCookie+"=mine"); !strings.Contains(w.Header().Get("Set-Cookie"), "Max-Age=0") {
@@ -565,7 +565,7 @@ func TestLogin(t *testing.T) {
 		r := httptest.NewRequest(http.MethodGet, path, nil)
 		r.AddCookie(&http.Cookie{Name: tokenCookie, Value: "mine"})
 		if got := Token(r, "/ui/"); got != want {
-			t.Errorf("%s: %q", path, got)
+			t.Errorf("Token for %s = %q, want %q", path, got, want)
 		}
 	}
 }
@@ -578,7 +578,8 @@ func TestLive(t *testing.T) {
 		first := get(h, "/ui/dc1/services/web?.live=new")
 		seen := first.Header().Get("X-Live")
 		if first.Code != http.StatusOK || seen == "" || strings.Contains(first.Body.String(), "<html") || !strings.Contains(first.Body.String(), "web-1") {
-			t.Fatalf("%d %v %s", first.Code, first.Header(), first.Body)
+			t.Fatalf("first live update = %d %v %s, want 200 with X-Live and a fragment that shows web-1",
+				first.Code, first.Header(), first.Body)
 		}
 		if whole := get(h, "/ui/dc1/services/web").Body.String(); !strings.Contains(whole, `data-live="`+seen+`"`) {
 			t.Error("the page has another hash than its live part")
@@ -721,7 +722,7 @@ func TestConfig(t *testing.T) {
 	for path, ok := range map[string]bool{"": true, "/ui/": true, "pages": true, "/a/b/": true, "/v1/": false,
 		"/debug/pprof/": false, "/debugger/": true, "/{x}/": false, "/a//b/": false, "/../": false, "/a b/": false} {
 		if err := (&Config{Path: path}).Validate(); (err == nil) != ok {
-			t.Errorf("%q: %v", path, err)
+			t.Errorf("Validate with path %q = %v, want success: %t", path, err, ok)
 		}
 	}
 }

@@ -107,7 +107,7 @@ func TestNewZoneForms(t *testing.T) {
 		switch {
 		case tt.refusal != "":
 			if w.wrote != nil || !strings.Contains(page, tt.refusal) {
-				t.Errorf("%s: %s", tt.form, wordsOf(page))
+				t.Errorf("form %s gave the page %s, want the refusal %q and no write", tt.form, wordsOf(page), tt.refusal)
 			}
 		case w.wrote == nil || w.wrote.Settings.Type() != tt.kind || (w.wrote.SourceKey != nil) != (tt.kind == dnszone.Secondary):
 			t.Errorf("%s: wrote %+v", tt.form, w.wrote)
@@ -130,7 +130,7 @@ func TestUpstreamsOfZonesNeedARight(t *testing.T) {
 		}
 		page := string(v.(edge.WithStatus).Value.(edge.Raw))
 		if !strings.Contains(page, "10.0.0.53:53") || strings.Contains(page, "10.0.0.11") != shown {
-			t.Errorf("%s: %s", rules, wordsOf(page))
+			t.Errorf("with rules %s, page = %s, want 10.0.0.53:53, and 10.0.0.11 shown: %t", rules, wordsOf(page), shown)
 		}
 	}
 }

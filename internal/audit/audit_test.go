@@ -51,7 +51,7 @@ func lines(t *testing.T, path string) (out []line) {
 	for s := bufio.NewScanner(strings.NewReader(string(raw))); s.Scan(); {
 		var l line
 		if err := json.Unmarshal(s.Bytes(), &l); err != nil {
-			t.Fatalf("%s: %v", s.Text(), err)
+			t.Fatalf("decoding the line %s failed: %v", s.Text(), err)
 		}
 		out = append(out, l)
 	}
@@ -107,7 +107,7 @@ func TestEvents(t *testing.T) {
 		}
 		for name, mode := range map[string]os.FileMode{"a.json": 0o600, "b.json": 0o640} {
 			if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm() != mode {
-				t.Errorf("%s: %v %v", name, info.Mode(), err)
+				t.Errorf("mode of %s = %v, %v; want %v", name, info.Mode(), err, mode)
 			}
 		}
 	})
@@ -166,7 +166,7 @@ func TestRotation(t *testing.T) {
 	}
 	for _, name := range append(old, path) {
 		if info, err := os.Stat(name); err != nil || info.Size() > 1000 || info.Size() == 0 {
-			t.Errorf("%s: %v %v", name, info, err)
+			t.Errorf("Stat(%s) = %v, %v; want 1 to 1000 bytes", name, info, err)
 		}
 		lines(t, name)
 	}

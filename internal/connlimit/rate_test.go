@@ -78,7 +78,7 @@ func TestSources(t *testing.T) {
 
 func TestShare(t *testing.T) {
 	if got := connlimit.FileShare(1<<30, 50); got != 1 && got != 50 {
-		t.Errorf("%d", got)
+		t.Errorf("FileShare(1<<30, 50) = %d, want 1 or 50", got)
 	}
 	if got := connlimit.FileShare(1, 5); got != 5 {
 		t.Errorf("FileShare(1, 5) = %d", got)

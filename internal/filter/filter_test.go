@@ -67,7 +67,7 @@ func TestMatch(t *testing.T) {
 	} {
 		f, err := filter.New[*catalog.Instance](tt.expr)
 		if err != nil {
-			t.Errorf("%s: %v", tt.expr, err)
+			t.Errorf("New(%s) failed: %v", tt.expr, err)
 			continue
 		}
 		got, err := f.Match(sample())
@@ -101,11 +101,11 @@ func TestManyTerms(t *testing.T) {
 	} {
 		f, err := filter.New[*catalog.Instance](expr)
 		if err != nil {
-			t.Errorf("%.60s...: %v", expr, err)
+			t.Errorf("New(%.60s...) failed: %v", expr, err)
 			continue
 		}
 		if ok, err := f.Match(sample()); err != nil || !ok {
-			t.Errorf("%.60s... = %v, %v", expr, ok, err)
+			t.Errorf("Match with %.60s... = %v, %v; want true", expr, ok, err)
 		}
 	}
 }

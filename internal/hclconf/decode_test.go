@@ -109,11 +109,11 @@ func TestDecodeShapes(t *testing.T) {
 			continue
 		}
 		if err != nil {
-			t.Errorf("%s: %v", tt.name, err)
+			t.Errorf("%s: decoding failed: %v", tt.name, err)
 			continue
 		}
 		if len(c.Services) != 1 || c.Services[0].Name != "a" || *c.Ports.DNS != 2 || c.Server != nil {
-			t.Errorf("%s: %+v", tt.name, c)
+			t.Errorf("%s: decoded %+v, want one service a, DNS port 2 and no server key", tt.name, c)
 		}
 	}
 }
@@ -167,7 +167,7 @@ func TestDecodeLoose(t *testing.T) {
 	}
 	c, found, err := decode(t, src, Options{Loose: true})
 	if err != nil || !*c.Server || !*c.EnableX || c.Services[0].Name != "a" {
-		t.Errorf("%+v, %v", c, err)
+		t.Errorf("loose decoding = %+v, %v; want Server, EnableX and the service a", c, err)
 	}
 	if got := strings.Join(found.Sorted(), " "); got != "server enable_x_checks services" {
 		t.Errorf("found %q", got)

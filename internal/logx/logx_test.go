@@ -88,7 +88,7 @@ func TestLevels(t *testing.T) {
 		"warn": zapcore.WarnLevel, "ERR": zapcore.ErrorLevel, "error": zapcore.ErrorLevel,
 	} {
 		if got, err := logx.ParseLevel(name); err != nil || got != want {
-			t.Errorf("%s: %v %v", name, got, err)
+			t.Errorf("ParseLevel(%s) = %v, %v; want %v", name, got, err, want)
 		}
 	}
 	if _, err := logx.ParseLevel("loud"); err == nil || !strings.Contains(err.Error(), "TRACE, DEBUG, INFO, WARN, ERROR, ERR") {

@@ -32,7 +32,7 @@ func TestSummaryOfAnInterval(t *testing.T) {
 		old := r.Summary()
 		for name, s := range map[string]Summary{"while it lasts": young, "when it is over": old} {
 			if len(s.Samples) != 1 || len(s.Counters) != 1 || len(s.Gauges) != 1 {
-				t.Fatalf("%s: %+v", name, s)
+				t.Fatalf("%s: Summary() = %+v, want one sample, one counter and one gauge", name, s)
 			}
 			want := SampledValue{Name: "consul.api.http", Count: 4, Rate: 1, Sum: 10, Min: 1, Max: 4, Mean: 2.5, Labels: map[string]string{"method": "GET"}}
 			got := s.Samples[0]
@@ -44,10 +44,10 @@ func TestSummaryOfAnInterval(t *testing.T) {
 				t.Errorf("%s: %+v, want %+v", name, got, want)
 			}
 			if c := s.Counters[0]; c.Count != 2 || c.Sum != 6 || c.Min != 1 || c.Max != 5 {
-				t.Errorf("%s: %+v", name, c)
+				t.Errorf("%s: counter = %+v, want count 2, sum 6, min 1 and max 5", name, c)
 			}
 			if g := s.Gauges[0]; g.Name != "consul.members.servers" || g.Value != 3 || g.Labels == nil {
-				t.Errorf("%s: %+v", name, g)
+				t.Errorf("%s: gauge = %+v, want consul.members.servers at 3 with labels that are not nil", name, g)
 			}
 			if !regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d0 \+0000 UTC$`).MatchString(s.Timestamp) {
 				t.Errorf("%s: timestamp %q", name, s.Timestamp)
@@ -58,7 +58,7 @@ func TestSummaryOfAnInterval(t *testing.T) {
 			t.Errorf("an interval in which nothing happened: %+v", s)
 		}
 		if b, err := json.Marshal(r.Summary()); err != nil || !strings.Contains(string(b), `"Points":[],"Counters":[],"Samples":[]`) {
-			t.Errorf("%s, %v", b, err)
+			t.Errorf("summary as JSON = %s, %v; want empty lists of points, counters and samples", b, err)
 		}
 	})
 }
@@ -219,7 +219,7 @@ func TestNilRegistry(t *testing.T) {
 		t.Error(err)
 	}
 	if s := r.Summary(); len(s.Gauges)+len(s.Counters) != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("Summary() = %+v, want no gauges and no counters", s)
 	}
 	if off := New(Config{Prefix: "consul"}); off.Prometheus() {
 		t.Error("no retention time should turn Prometheus text off")
@@ -275,7 +275,8 @@ func TestStream(t *testing.T) {
 			return nil
 		})
 		if !errors.Is(err, stop) || len(got) != 2 || len(got[0].Counters) != 1 || len(got[1].Counters) != 0 {
-			t.Errorf("%v, %+v", err, got)
+			t.Errorf("the stream ended with %v after %+v, want the callback's error after 2 summaries with a counter only in the first",
+				err, got)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -308,7 +309,7 @@ func TestDefinitions(t *testing.T) {
 	for _, d := range Definitions() {
 		names = append(names, d.Name)
 		if d.Help == "" || !slices.Contains([]string{"timer", "counter", "gauge", "histogram"}, d.Kind) {
-			t.Errorf("%+v", d)
+			t.Errorf("definition = %+v, want a help text and a known kind", d)
 		}
 	}
 	slices.Sort(names)

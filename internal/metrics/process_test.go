@@ -27,7 +27,7 @@ func TestProcess(t *testing.T) {
 	v := map[string]float64{}
 	new(process).stat("7 (a) b (c)) S "+strings.Repeat("0 ", 10)+"150 50 0 0 0 0 0 0 300 4096 2 0", v)
 	if v[ProcessCPU] != 2 || v[ProcessVirtual] != 4096 || v[ProcessResident] != 2*float64(os.Getpagesize()) {
-		t.Errorf("%v", v)
+		t.Errorf("stat = %v, want 2 CPU seconds, 4096 virtual bytes and 2 resident pages", v)
 	}
 	new(process).stat("7 (short) S", v) // a short line must not panic
 }

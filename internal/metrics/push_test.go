@@ -130,7 +130,7 @@ func TestSendToListeners(t *testing.T) {
 		b := make([]byte, 65536)
 		size, _, err := l.ReadFrom(b)
 		if err != nil || !strings.Contains(string(b[:size]), "consul.members.servers:3|g|#env:test,datacenter:dc1\n") {
-			t.Errorf("%q, %v", b[:size], err)
+			t.Errorf("pushed packet = %q, %v; want the gauge consul.members.servers with its tags", b[:size], err)
 		}
 	})
 	t.Run("TCP", func(t *testing.T) {
@@ -192,7 +192,7 @@ func TestCollectorDown(t *testing.T) {
 	cancel()
 	r.Push(ctx, zap.New(core), c) // returns at once, since ctx has ended
 	if logs.Len() != 1 {
-		t.Errorf("%v", logs.All())
+		t.Errorf("Push logged %v, want one line", logs.All())
 	}
 	if len(r.series) != 0 {
 		t.Errorf("%d series kept", len(r.series))

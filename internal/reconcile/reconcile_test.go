@@ -126,7 +126,7 @@ func TestOnlyDifferencesAreWritten(t *testing.T) {
 			w.t.Errorf("changed %s, want the new entry, then the removed one, then the changed one", got)
 		}
 		if s := w.loop.Status(); s.Entries != 2 || s.Written != 4 || s.Removed != 1 || s.Compared.IsZero() {
-			w.t.Errorf("%+v", s)
+			w.t.Errorf("Status() = %+v, want 2 entries, 4 written, 1 removed and a time of comparison", s)
 		}
 	})
 }
@@ -157,7 +157,7 @@ func TestSilentSourceDeletesNothing(t *testing.T) {
 				time.Sleep(66 * time.Second)
 				w.want("when it answers", "")
 				if s := w.loop.Status(); s.Error != "" {
-					w.t.Errorf("%+v", s)
+					w.t.Errorf("Status() = %+v, want no error", s)
 				}
 			})
 		})
@@ -192,7 +192,7 @@ func TestRefusedObjectHindersNoOther(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.want("after the retry", "a1:1 a2:1 b:9")
 		if s := w.loop.Status(); s.Troubled != 0 {
-			w.t.Errorf("%+v", s)
+			w.t.Errorf("Status() = %+v, want no troubled entries", s)
 		}
 	})
 }

@@ -29,12 +29,12 @@ func TestRoundTrip(t *testing.T) {
 		raw, meta := archive(t, state)
 		got, err := Verify(bytes.NewReader(raw))
 		if err != nil || got != meta {
-			t.Fatalf("%+v, %v", got, err)
+			t.Fatalf("Verify = %+v, %v; want %+v", got, err, meta)
 		}
 		dir := t.TempDir()
 		s, err := Open(bytes.NewReader(raw), dir)
 		if err != nil || s.Meta != meta {
-			t.Fatalf("%v", err)
+			t.Fatalf("Open = %v, want success with the metadata %+v", err, meta)
 		}
 		back, err := io.ReadAll(s)
 		if err != nil || string(back) != state {
@@ -117,7 +117,7 @@ func TestUnknownMetaFields(t *testing.T) {
 	a, b := sha256.Sum256([]byte(meta)), sha256.Sum256([]byte(state))
 	got, err := Verify(tarred(t, metaName, meta, stateName, state, sumsName, sumLine(a[:], metaName)+sumLine(b[:], stateName)))
 	if err != nil || got != (Meta{Version: 1, ID: "2-17-1", Index: 17, Term: 2, Size: 5}) {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Verify = %+v, %v; want snapshot 2-17-1 with version 1, index 17, term 2 and size 5", got, err)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestRefused(t *testing.T) {
 		{"large meta", "meta.json has", []string{metaName, strings.Repeat(" ", maxSmall+1)}},
 	} {
 		if _, err := Verify(tarred(t, tt.files...)); err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%s: %v", tt.name, err)
+			t.Errorf("%s: Verify = %v, want an error with %q", tt.name, err, tt.want)
 		}
 	}
 	raw, _ := archive(t, "state")
@@ -160,7 +160,7 @@ func TestWriteError(t *testing.T) {
 	full := errors.New("no space left on device")
 	_, err := unpack(bytes.NewReader(raw), failing{full}, MaxState)
 	if !errors.Is(err, full) || fault.Of(err) != "" {
-		t.Errorf("%v", err)
+		t.Errorf("unpack to a full disk = %v, want the disk's error without a fault kind", err)
 	}
 	if _, err := Open(bytes.NewReader(raw), "/nonexistent"); err == nil {
 		t.Error("Open succeeded without a folder for the state")

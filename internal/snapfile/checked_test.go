@@ -52,7 +52,7 @@ func TestCheckedNeverCompletesDamagedArchives(t *testing.T) {
 			t.Errorf("%s: %d of %d bytes, %v", name, len(got), len(raw), err)
 		}
 		if name == "source fails" && !errors.Is(err, broken) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: error = %v, want %v", name, err, broken)
 		}
 		if err := c.Close(); err != nil {
 			t.Error(err)

@@ -55,7 +55,7 @@ func TestRecords(t *testing.T) {
 		return nil
 	})
 	if err != nil || head.Index != 9 || head.ClusterID != "c" || strings.Join(tables, " ") != "nodes kv kv" {
-		t.Fatalf("%+v %q %v", head, tables, err)
+		t.Fatalf("header = %+v, tables = %q, %v; want index 9, cluster c and the tables nodes, kv, kv", head, tables, err)
 	}
 	none := func(Record) error { return nil }
 	for i := range raw {

@@ -54,7 +54,7 @@ func (v *vaultLab) admin(path string, body values) string {
 	defer resp.Body.Close()
 	data, _ = io.ReadAll(resp.Body)
 	if resp.StatusCode >= 300 {
-		v.t.Fatalf("%s: %s", path, data)
+		v.t.Fatalf("Vault refused the request for %s: %s", path, data)
 	}
 	return string(data)
 }

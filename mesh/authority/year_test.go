@@ -95,7 +95,7 @@ func validUntil(t *testing.T, l *leaf.Leaf, roots *leaf.Roots) (last time.Time) 
 	must(t, err)
 	paths, err := chain[0].Verify(x509.VerifyOptions{Roots: roots.Pool, Intermediates: ca.Pool(chain[1:]...)})
 	if err != nil {
-		t.Fatalf("%s: %s: %v", time.Now(), l.ID.URI(), err)
+		t.Fatalf("at %s, verifying the certificate of %s failed: %v", time.Now(), l.ID.URI(), err)
 	}
 	for _, path := range paths {
 		if end := slices.MinFunc(path, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter; end.After(last) {

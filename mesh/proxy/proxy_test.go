@@ -370,7 +370,7 @@ func TestExposedPath(t *testing.T) {
 		for path, passes := range map[string]bool{"/health": true, "/health?full=1": true, "/admin": false, "/health/../admin": false} {
 			resp := must(client.Get("http://" + addr + path))
 			if body := must(io.ReadAll(resp.Body)); (string(body) == path) != passes || (resp.StatusCode == http.StatusNotFound) == passes {
-				t.Errorf("%s %s: %s %s", protocol, path, resp.Status, body)
+				t.Errorf("%s request for %s = %s %s, want it to pass: %t (otherwise 404)", protocol, path, resp.Status, body, passes)
 			}
 		}
 	}

@@ -20,7 +20,7 @@ func TestAnswersAgeWithoutAgent(t *testing.T) {
 		check := func(when string, m *memory, stale bool, age time.Duration) {
 			t.Helper()
 			if _, st, err := m.Endpoints(t.Context(), "", "db"); err != nil || st.Stale != stale || st.Age < age {
-				t.Errorf("%s: %+v, %v", when, st, err)
+				t.Errorf("%s: Endpoints has state %+v, %v; want stale: %t and an age of at least %v", when, st, err, stale, age)
 			}
 		}
 		replies := make(chan struct{})

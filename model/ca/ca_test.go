@@ -36,7 +36,7 @@ func TestCheckDNSName(t *testing.T) {
 		"": false, "a,server.dc1.corp.example": false, "a b": false, "s*.dc1.corp.example": false, "server.dc1.corp.example..": false,
 	} {
 		if err := ca.CheckDNSName(name, "corp.example."); (err == nil) != want {
-			t.Errorf("%q: %v", name, err)
+			t.Errorf("CheckDNSName(%q) = %v, want success: %t", name, err, want)
 		}
 	}
 }
@@ -60,7 +60,8 @@ func FuzzSettings(f *testing.F) {
 		_ = json.Unmarshal([]byte(text), &c.Config) // what was decoded until an error is an input too
 		s, err := c.Settings()
 		if !strings.Contains(fmt.Sprint(err), invalidSettings()[text]) || (err == nil && (s.LeafCertTTL < ca.MinLeafTTL || s.CSRMaxConcurrent < 0)) {
-			t.Errorf("%s: %+v, %v", text, s, err)
+			t.Errorf("Settings of %s = %+v, %v; want settings within their limits or an error with %q",
+				text, s, err, invalidSettings()[text])
 		}
 	})
 }

@@ -12,7 +12,7 @@ func TestWithoutSecrets(t *testing.T) {
 		"http://db/@home":                 "http://db/@home",
 	} {
 		if got := WithoutSecrets(url, "GET "+url+": 200"); got != "GET "+want+": 200" {
-			t.Errorf("%s: %s", url, got)
+			t.Errorf("WithoutSecrets(%s) = %s, want the URL %s", url, got, want)
 		}
 	}
 }

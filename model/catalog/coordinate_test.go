@@ -76,7 +76,7 @@ func TestDistance(t *testing.T) {
 		"without bounds": huge.Distance(at(-math.MaxFloat64)),
 	} {
 		if !math.IsInf(far, 1) {
-			t.Errorf("%s: %v", name, far)
+			t.Errorf("%s: Distance = %v, want +Inf", name, far)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func TestDuration(t *testing.T) {
 	for text, want := range map[string]time.Duration{`"10s"`: 10 * time.Second, `""`: 0, `1000000000`: time.Second, `"1h0m0s"`: time.Hour} {
 		var d catalog.Duration
 		if err := json.Unmarshal([]byte(text), &d); err != nil || time.Duration(d) != want {
-			t.Errorf("%s = %v, %v", text, time.Duration(d), err)
+			t.Errorf("Unmarshal(%s) = %v, %v; want %v", text, time.Duration(d), err, want)
 		}
 	}
 	for _, text := range []string{`"abc"`, `1.5`, `{}`, `true`} {

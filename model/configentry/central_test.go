@@ -94,7 +94,7 @@ func TestNames(t *testing.T) {
 			err = e.Prepare()
 		}
 		if err != nil {
-			t.Fatalf("%s: %v", text, err)
+			t.Fatalf("decoding and preparing %s failed: %v", text, err)
 		}
 		if got, err := json.Marshal(e.Names()); err != nil || string(got) != want {
 			t.Errorf("%s:\n%s\nwant\n%s", text, got, want)

@@ -33,7 +33,7 @@ func mustHCL(t *testing.T, kind, name, fields string) *Entry {
 	t.Helper()
 	e, err := fromHCL(kind, name, fields)
 	if err != nil {
-		t.Fatalf("%s: %v", fields, err)
+		t.Fatalf("fromHCL(%s) failed: %v", fields, err)
 	}
 	return e
 }
@@ -78,7 +78,7 @@ func TestEffectivePolicy(t *testing.T) {
 	} {
 		own := mustHCL(t, KindTrafficPolicy, "web", `Failover = ["dc3"], Sticky = false, `+split)
 		if got := EffectivePolicy("web", own, defaults); !reflect.DeepEqual(got, &want) {
-			t.Errorf("%s: %+v", split, got)
+			t.Errorf("EffectivePolicy with %s = %+v, want %+v", split, got, &want)
 		}
 		if got := DraftPolicy("Web", own, nil, defaults); !reflect.DeepEqual(got, &want) {
 			t.Errorf("as a draft: %+v", got)

@@ -39,7 +39,7 @@ func TestWarnings(t *testing.T) {
 			err = e.Prepare()
 		}
 		if err != nil {
-			t.Fatalf("%s: %v", c.fields, err)
+			t.Fatalf("decoding and preparing %s failed: %v", c.fields, err)
 		}
 		got := e.Warnings([]string{"dc1", "dc2"})
 		if len(got) != min(1, len(c.want)) || (c.want != "" && !strings.Contains(string(got[0]), c.want)) {

@@ -83,7 +83,7 @@ func TestCommandsAreKnown(t *testing.T) {
 		{Check{HTTP: "http://x"}, false},
 	} {
 		if got := tt.def.RunsCommands(); got != tt.runs {
-			t.Errorf("%+v: %v", tt.def, got)
+			t.Errorf("RunsCommands of %+v = %v, want %v", tt.def, got, tt.runs)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func TestExamineScripts(t *testing.T) {
 	} {
 		found := read(t, `check { name = "c" args = ["true"] interval = "1s" }`).Examine(tt.rules)
 		if len(found.Errors) != tt.errors || len(found.Warnings) != tt.warnings {
-			t.Errorf("%+v: %+v", tt.rules, found)
+			t.Errorf("Examine(%+v) = %+v, want %d errors and %d warnings", tt.rules, found, tt.errors, tt.warnings)
 		}
 	}
 }

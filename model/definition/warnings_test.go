@@ -42,7 +42,7 @@ func TestInvalidGateways(t *testing.T) {
 	} {
 		s := decoded(t, fields)
 		if err := s.ValidateGateway(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", fields, err)
+			t.Errorf("ValidateGateway of %s = %v, want an error with %q", fields, err, want)
 		}
 		found := (&Set{Services: []Service{*s}}).Examine(Rules{})
 		if s.Validate() != nil || len(found.Errors) > 0 || !strings.Contains(strings.Join(found.Warnings, "\n"), want) {
@@ -51,7 +51,7 @@ func TestInvalidGateways(t *testing.T) {
 	}
 	for _, fields := range []string{`"Kind":"mesh-gateway","Port":1`, `"Kind":"ingress-gateway"`, `"Connect":{"SidecarService":{}}`} {
 		if err := decoded(t, fields).ValidateGateway(); err != nil {
-			t.Errorf("%s: %v", fields, err)
+			t.Errorf("ValidateGateway of %s failed: %v", fields, err)
 		}
 	}
 }

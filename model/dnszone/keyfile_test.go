@@ -29,13 +29,13 @@ func TestParseKeyFile(t *testing.T) {
 			k, err = k.ForSource()
 		}
 		if err != nil || k.Name != "xfer." || k.Algorithm != "hmac-sha512" || k.Secret != secret {
-			t.Errorf("%q: %+v, %v", text, k, err)
+			t.Errorf("key from %q = %+v, %v; want xfer. with hmac-sha512 and the secret", text, k, err)
 		}
 	}
 	two := "key a { secret \"AAAA\"; }; key b { secret \"" + secret + "\"; };"
 	for _, text := range []string{two, secret + "\n", "b:" + secret} {
 		if k, err := dnszone.ParseKeyFile(text, "B."); err != nil || k.Secret != secret {
-			t.Errorf("%q: %+v, %v", text, k, err)
+			t.Errorf("ParseKeyFile(%q) = %+v, %v; want the secret %s", text, k, err, secret)
 		}
 	}
 	for _, c := range []struct{ text, name, want string }{
@@ -44,7 +44,7 @@ func TestParseKeyFile(t *testing.T) {
 		{"key a { algorithm hmac-sha256; };", "", "no TSIG key"},
 	} {
 		if _, err := dnszone.ParseKeyFile(c.text, c.name); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%q: %v", c.text, err)
+			t.Errorf("ParseKeyFile(%q) = %v, want an error with %q", c.text, err, c.want)
 		}
 	}
 }
@@ -63,7 +63,7 @@ func FuzzParseKeyFile(f *testing.F) {
 func TestKeyOfTwoZones(t *testing.T) {
 	k, err := dnszone.TSIGKey{Name: "k", Zone: "Z", MoreZones: []string{"10.in-addr.arpa"}}.Normalized()
 	if err != nil || !k.Covers("a.z.") || !k.Covers("1.10.in-addr.arpa.") || k.RefuseZone("10.in-addr.arpa.") != nil || k.RefuseZone("y.") == nil {
-		t.Fatalf("%+v, %v", k, err)
+		t.Fatalf("Normalized = %+v, %v; want a key that covers z. and 10.in-addr.arpa. and refuses y.", k, err)
 	}
 	rest := k.WithoutZone("z.")
 	if !slices.Equal(rest.Zones(), k.MoreZones) || rest.Covers("a.z.") || !k.Covers("a.z.") || rest.WithoutZone(rest.Zone) != nil {

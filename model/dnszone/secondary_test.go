@@ -15,7 +15,7 @@ import (
 func TestValidDataIsAccepted(t *testing.T) {
 	for _, s := range zones.Samples(t) {
 		if err := s.Type.CheckData(s.Data[0]); err != nil {
-			t.Errorf("%s %s: %v", s.Type, s.Type.Text(s.Data[0]), err)
+			t.Errorf("CheckData of %s %s failed: %v", s.Type, s.Type.Text(s.Data[0]), err)
 		}
 	}
 }
@@ -67,7 +67,7 @@ func TestRelayWithDiscoveryIsRefused(t *testing.T) {
 	z := updatable(t)
 	for _, data := range []string{"10 1 1 203.0.113.15", "10 1 2 2001:db8::15", "128 1 3 relay.example.", `\# 6 0a81cb00710f`} {
 		if _, err := zones.Try(t, z, z.Edit(), "add sub.z AMTRELAY "+data); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%s: %v", data, err)
+			t.Errorf("adding AMTRELAY %s = %v, want an error with %q", data, err, want)
 		}
 	}
 	zones.Edit(t, z, "add sub.z AMTRELAY 10 1 0 .", "add sub.z AMTRELAY 10 0 1 203.0.113.15")
@@ -89,7 +89,7 @@ func TestRelayWithDiscoveryIsRefused(t *testing.T) {
 func TestTypesOfCSYNCInAnyOrder(t *testing.T) {
 	const csync = dnszone.Type(dns.TypeCSYNC)
 	if d, err := csync.ParseData("66 3 A AAAA NS"); err != nil || csync.Text(d) != "66 3 A NS AAAA" {
-		t.Errorf("%x, %v", d, err)
+		t.Errorf("ParseData of CSYNC = %x, %v; want the text 66 3 A NS AAAA", d, err)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestNothingIsBelowADNAME(t *testing.T) {
 		z := zones.New(t, "z", dnszone.Settings{}, c.first)
 		_, err := zones.Try(t, z, z.Edit(), strings.Split(c.then, "; ")...)
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("%+v: the edit returned %v, want an error with %q (none if empty)", c, err, c.want)
 		}
 	}
 }

@@ -103,7 +103,7 @@ func TestMalformedData(t *testing.T) {
 			_, _, err = e.Finish(dnszone.Stamp{Domain: "consul."})
 		}
 		if _, ok := errors.AsType[*dnszone.SetError](err); !ok {
-			t.Errorf("%s %q: %v", typ, data, err)
+			t.Errorf("%s record %q gave %v, want a SetError", typ, data, err)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestTextRoundTrip(t *testing.T) {
 	}
 	for _, text := range []string{"", "10.0.0", "10.0.0.1 10.0.0.2", "10.0.0.1 ; x", "10.0.0.1\n$INCLUDE /etc/hosts"} {
 		if _, err := dnszone.Type(1).ParseData(text); !errors.Is(err, fault.Invalid) {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("ParseData(%q) = %v, want an Invalid error", text, err)
 		}
 	}
 }
@@ -155,7 +155,7 @@ func TestCheckAndSet(t *testing.T) {
 		change := zones.Change(t, "set "+c.name+".corp.example A 10.0.0.2")
 		change.CAS = &c.index
 		if err := z.Edit().Do(&change); errors.Is(err, fault.Conflict) == c.ok {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("%+v: Do = %v, want a conflict: %t", c, err, !c.ok)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func TestJudge(t *testing.T) {
 func TestJudgeTellsOfAll(t *testing.T) {
 	failed := ValidateOps([]Op{{KV: &KeyOp{Verb: "a"}}, {KV: &KeyOp{Verb: Get, Key: "k"}}, {Node: &NodeOp{Verb: "b"}}})
 	if len(failed) != 2 || failed[0].OpIndex != 0 || failed[1].OpIndex != 2 {
-		t.Errorf("%v", failed)
+		t.Errorf("ValidateOps = %v, want failures of operations 0 and 2", failed)
 	}
 	if got := failed.Error(); got != `transaction failed: operation 0: unknown KV verb "a"` {
 		t.Error(got)
@@ -257,7 +257,7 @@ func TestAddName(t *testing.T) {
 			}
 		}
 		if got := strings.Join(names, " "); got != tt.want {
-			t.Errorf("%+v: %s", tt, got)
+			t.Errorf("%+v: names = %s, want %s", tt, got, tt.want)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func TestRender(t *testing.T) {
 		}
 		got, err := q.Render(query.TemplateInput{Name: tt.asked, Segment: "alpha"})
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Render failed: %v", name, err)
 			continue
 		}
 		if s := got.Service; s.Service != tt.want || s.Tags[0] != tt.want || s.NodeMeta["k"] != tt.want {
@@ -110,7 +110,7 @@ func TestRenderFields(t *testing.T) {
 	if s.Service != "x" || s.Near != "x" || !slices.Equal(s.Tags, []string{"!x"}) || s.IgnoreCheckIDs[0] != "x" ||
 		s.NodeMeta["a"] != "x" || s.ServiceMeta["b"] != "x" || s.Failover.Datacenters[0] != "x" ||
 		s.Failover.Targets[0] != (query.Target{Peer: "x", Datacenter: "x"}) || got.DNS.TTL != "5s" {
-		t.Errorf("%+v", got)
+		t.Errorf("rendered query = %+v, want x in each templated field and TTL 5s", got)
 	}
 	q.Template.RemoveEmptyTags = false
 	if got, err = q.Render(query.TemplateInput{Name: "p-x"}); err != nil || !slices.Equal(got.Service.Tags, []string{"!x", ""}) {
@@ -200,7 +200,7 @@ func TestKeeps(t *testing.T) {
 		"other service meta":     {query.Service{ServiceMeta: map[string]string{"v": "2"}}, inst(), false},
 	} {
 		if got := tt.service.Matches(tt.inst); got != tt.want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: Matches = %v, want %v", name, got, tt.want)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestLicences(t *testing.T) {
 func TestWrite(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "sbom")
 	if out, err := exec.Command("go", "build", "-o", binary, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("go build failed: %v\n%s", err, out)
 	}
 	var out bytes.Buffer
 	if err := write(&out, "1.2.3", binary); err != nil {

@@ -74,7 +74,7 @@ func TestRealMessages(t *testing.T) {
 		}
 		out := reflect.New(reflect.TypeOf(in).Elem()).Interface()
 		if err := c.Decode(data, out); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Decode failed: %v", name, err)
 		} else if !reflect.DeepEqual(in, out) {
 			t.Errorf("%s: differs", name)
 		}
@@ -118,7 +118,7 @@ func TestSameJSON(t *testing.T) {
 		}
 		out := new(catalog.Instance)
 		if err := c.Decode(data, out); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("%s: Decode failed: %v", name, err)
 		}
 		want, err := json.Marshal(in)
 		if err != nil {

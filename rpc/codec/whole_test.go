@@ -18,11 +18,11 @@ func TestWholeMessages(t *testing.T) {
 		fill(in.Elem(), 6)
 		data, err := c.enc.Marshal(in.Interface())
 		if err != nil {
-			t.Errorf("%v: %v", typ, err)
+			t.Errorf("encoding %v failed: %v", typ, err)
 			continue
 		}
 		if err := c.Decode(data, reflect.New(typ).Interface()); err != nil {
-			t.Errorf("%v: %v", typ, err)
+			t.Errorf("decoding %v failed: %v", typ, err)
 		}
 	}
 }

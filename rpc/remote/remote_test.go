@@ -38,9 +38,9 @@ func TestEcho(t *testing.T) {
 		} {
 			out, err := rpc.Call(t.Context(), p.conn, echo, in)
 			if err != nil {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: the echo call failed: %v", name, err)
 			} else if diff := cmp.Diff(in, out); diff != "" {
-				t.Errorf("%s: %s", name, diff)
+				t.Errorf("%s: the echo differs (-sent +received):\n%s", name, diff)
 			}
 		}
 	})
@@ -269,7 +269,7 @@ func TestStreams(t *testing.T) {
 				t.Fatal(err)
 			}
 			if out, err := talk.Recv(); err != nil || !cmp.Equal(in, out) {
-				t.Fatalf("%+v, %v", out, err)
+				t.Fatalf("Recv = %+v, %v; want %+v", out, err, in)
 			}
 		}
 		for text, want := range map[string]error{"end": io.EOF, "fail": fault.Denied} {
@@ -281,7 +281,7 @@ func TestStreams(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := talk.Recv(); !errors.Is(err, want) {
-				t.Errorf("%s: %v", text, err)
+				t.Errorf("%s: Recv = %v, want %v", text, err, want)
 			}
 			if err := talk.Send(&thing{}); err == nil {
 				t.Errorf("%s: Send after the end succeeds", text)

@@ -15,7 +15,7 @@ import (
 func TestConfig(t *testing.T) {
 	for _, cfg := range []wire.Config{{}, {HandshakeTimeout: 1, Conns: -1}, {HandshakeTimeout: 1, ConnsPerAddress: -1}} {
 		if _, err := wire.New(cfg, wire.Deps{}); !errors.Is(err, fault.Invalid) {
-			t.Errorf("%+v: %v", cfg, err)
+			t.Errorf("New(%+v) = %v, want an Invalid error", cfg, err)
 		}
 	}
 }

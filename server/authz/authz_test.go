@@ -82,7 +82,7 @@ func TestRegister(t *testing.T) {
 		},
 	} {
 		if err := changesOf(t, strings.Join(tt.needs, "\n")).Register(&tt.reg); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Register with all needed rights failed: %v", name, err)
 		}
 		for i, missing := range tt.needs {
 			rest := slices.Delete(slices.Clone(tt.needs), i, i+1)
@@ -128,7 +128,7 @@ func TestOps(t *testing.T) {
 		{op(kv.Get, "b")}, {op(kv.Get, "a/1"), op(kv.Set, "b")}, {op(kv.Get, "a/1"), op(kv.DeleteTree, "a/")},
 	} {
 		if _, failed := v.Ops(ops); len(failed) != 1 || failed[0].OpIndex != len(ops)-1 {
-			t.Errorf("%+v: %v", ops[len(ops)-1].KV, failed)
+			t.Errorf("Ops ending in %+v refused %v, want only the last operation refused", ops[len(ops)-1].KV, failed)
 		}
 	}
 }

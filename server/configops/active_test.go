@@ -44,7 +44,7 @@ func TestEntriesActOnceWrittenAgain(t *testing.T) {
 				e.Active = waits // the client has no say
 				warnings := fmt.Sprint(servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e}).Warnings)
 				if strings.Contains(warnings, "write it again") != waits {
-					t.Errorf("%s: %s", text, warnings)
+					t.Errorf("applying %s warned %s, want advice to write it again: %t", text, warnings, waits)
 				}
 			}
 		}

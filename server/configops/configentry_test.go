@@ -54,12 +54,12 @@ func TestConfigEntries(t *testing.T) {
 		`{"Kind":"service-router","Name":"x"}`: "does not permit advanced routing",
 	} {
 		if _, err := put(text, nil); !errors.Is(err, fault.Invalid) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("put(%s) = %v, want an Invalid error with %q", text, err, want)
 		}
 	}
 	out, err := rpc.Call(t.Context(), s, rpc.ConfigGet, &rpc.ConfigGetRequest{Kind: "service-defaults", Name: "web"})
 	if err != nil || out.Entries[0].Body.ServiceDefaults.Protocol != "http" || out.Index != out.Entries[0].ModifyIndex {
-		t.Fatalf("%+v, %v", out, err)
+		t.Fatalf("ConfigGet = %+v, %v; want protocol http at the entry's index", out, err)
 	}
 	if _, err := rpc.Call(t.Context(), s, rpc.ConfigGet, &rpc.ConfigGetRequest{Kind: "service-defaults", Name: "db"}); !errors.Is(err, fault.NotFound) {
 		t.Errorf("a missing one: %v", err)

@@ -133,7 +133,7 @@ func TestFailoverFrozen(t *testing.T) {
 	defer cancel()
 	out, err := rpc.Call(ctx, s, rpc.QueryExecute, &rpc.QueryExecuteRequest{Query: "q"})
 	if err != nil || out.Datacenter != "dc3" || nodeNames(out.Instances) != "far" || ctx.Err() != nil {
-		t.Errorf("%+v, %v, %v", out, err, ctx.Err())
+		t.Errorf("QueryExecute = %+v, %v (context: %v); want the node far from dc3 before the deadline", out, err, ctx.Err())
 	}
 	if !slices.Equal(there.asked, []string{"dc2", "dc3"}) {
 		t.Errorf("asked %v", there.asked)

@@ -200,7 +200,7 @@ func TestQueryExecute(t *testing.T) {
 			continue
 		}
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: the query failed: %v", name, err)
 			continue
 		}
 		if !tt.sorted {
@@ -270,7 +270,7 @@ func TestBlockingExecution(t *testing.T) {
 		change()
 		r := <-done
 		if r.err != nil || r.out.Index <= index || r.out.NotModified {
-			t.Fatalf("%+v, %v", r.out, r.err)
+			t.Fatalf("blocking query = %+v, %v; want a change after index %d", r.out, r.err, index)
 		}
 		index = r.out.Index
 		return r.out
@@ -297,7 +297,7 @@ func TestExecuteRemote(t *testing.T) {
 		Query: &query.Query{Service: query.Service{Service: "web", Failover: query.Failover{NearestN: 3}}, DNS: query.DNS{TTL: "3s"}},
 	})
 	if err != nil || nodeNames(out.Instances) != "n1" || out.DNS.TTL != "3s" || out.Datacenter != "dc1" || out.Failovers != 0 {
-		t.Errorf("%+v, %v", out, err)
+		t.Errorf("QueryExecuteRemote = %+v, %v; want n1 from dc1 with TTL 3s and no failover", out, err)
 	}
 	if _, err := rpc.Call(t.Context(), s, rpc.QueryExecuteRemote, &rpc.QueryRemoteRequest{}); !errors.Is(err, fault.Invalid) {
 		t.Errorf("without a query: %v", err)

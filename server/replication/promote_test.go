@@ -63,7 +63,7 @@ func TestPromotionsAreRarelyExchanged(t *testing.T) {
 		servertest.Background(t, p.one.RunWithPrimary, p.one.Replicator.SpreadPromotions, p.two.RunWithPrimary, p.two.Replicator.SpreadPromotions)
 		time.Sleep(5 * time.Second)
 		if out := servertest.Do(t, p.two, rpc.Promote, &rpc.PromoteRequest{}); !out.Promoted || !out.Handover || p.one.Primary() != "dc2" {
-			t.Fatalf("%+v", out)
+			t.Fatalf("Promote = %+v, want a handover after which dc1 knows dc2 as the primary", out)
 		}
 		time.Sleep(time.Minute)
 		before := p.toOne.exchanges.Load() + p.toTwo.exchanges.Load()
@@ -110,10 +110,10 @@ func TestEarlierReleaseBlocksPromotion(t *testing.T) {
 				servertest.Background(t, p.one.RunWithPrimary, p.two.RunWithPrimary)
 				out, err := rpc.Call(t.Context(), p.two, rpc.Promote, &rpc.PromoteRequest{Force: true})
 				if tt.blocked && (err == nil || !strings.Contains(err.Error(), "old.dc3") || p.two.Primary() != "dc1") {
-					t.Errorf("%+v, %v", out, err)
+					t.Errorf("forced Promote = %+v, %v; want an error that names old.dc3, and dc1 still primary", out, err)
 				}
 				if !tt.blocked && (err != nil || !strings.Contains(strings.Join(out.Warnings, ""), "old.dc3")) {
-					t.Errorf("%+v, %v", out, err)
+					t.Errorf("forced Promote = %+v, %v; want success with a warning that names old.dc3", out, err)
 				}
 			})
 		})
@@ -137,7 +137,7 @@ func TestMalformedPromotionIsRefused(t *testing.T) {
 		"twice":         {good, good},
 	} {
 		if _, err := rpc.Call(t.Context(), s, rpc.PromotionExchange, &rpc.ExchangeRequest{History: h}); !errors.Is(err, fault.Invalid) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: PromotionExchange = %v, want an Invalid error", name, err)
 		}
 	}
 }

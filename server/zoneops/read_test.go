@@ -32,7 +32,7 @@ func TestRelease3GetsNoZoneThatLooksEmpty(t *testing.T) {
 			for _, in := range []rpc.ZoneRecordsRequest{{Zone: zone}, {Name: "a." + zone}} {
 				_, err := rpc.Call(t.Context(), s, rpc.ZoneRecords, &in)
 				if !errors.Is(err, fault.Conflict) || !strings.Contains(fmt.Sprint(err), "upgrade") {
-					t.Errorf("%+v: %v", in, err)
+					t.Errorf("ZoneRecords(%+v) = %v, want a conflict with advice to upgrade", in, err)
 				}
 			}
 			servertest.Do(t, s, rpc.ZoneRecords, &rpc.ZoneRecordsRequest{Zone: zone, KnowsTypes: true})
@@ -42,7 +42,7 @@ func TestRelease3GetsNoZoneThatLooksEmpty(t *testing.T) {
 			zones int
 		}{{rpc.ZoneListRequest{}, 1}, {rpc.ZoneListRequest{KnowsTypes: true}, 3}, {rpc.ZoneListRequest{Complete: true}, 3}} {
 			if out := servertest.Do(t, s, rpc.ZoneList, &c.in); len(out.Zones) != c.zones {
-				t.Errorf("%+v: %+v", c.in, out.Zones)
+				t.Errorf("ZoneList(%+v) = %+v, want %d zones", c.in, out.Zones, c.zones)
 			}
 		}
 	})

@@ -86,7 +86,7 @@ func TestSignedSOAQueryNamesTheZone(t *testing.T) {
 		out := servertest.Do(t, s, rpc.ZoneUpdate, &rpc.ZoneUpdateRequest{Message: wire})
 		err := errors.Join(m.Unpack(out.Message), dns.TsigVerify(out.Message, k.Secret, mac, false))
 		if got := fmt.Sprintln(dns.RcodeToString[m.Rcode], len(m.Answer), len(m.Ns)); err != nil || got != want+"\n" {
-			t.Errorf("%s: %v, %v", name, m, err)
+			t.Errorf("%s: signed reply = %v, %v; want rcode, answer count and authority count %q", name, m, err, want)
 		}
 	}
 	if st.State().Index() != before {

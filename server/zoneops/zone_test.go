@@ -241,7 +241,7 @@ func TestFetchZone(t *testing.T) {
 			{Zone: servertest.CorpZone, Part: -1}, {Zone: servertest.CorpZone, Part: 1 << 30}, {Zone: servertest.CorpZone, Want: 2},
 		} {
 			if _, err := rpc.Call(t.Context(), s, rpc.ZoneFetch, &bad); !errors.Is(err, fault.Conflict) {
-				t.Errorf("%+v: %v", bad, err)
+				t.Errorf("ZoneFetch(%+v) = %v, want a conflict", bad, err)
 			}
 		}
 	})
@@ -253,7 +253,7 @@ func TestNewZoneHidesRecords(t *testing.T) {
 		for zone, want := range map[string]bool{"team.corp.example.": true, "other.corp.example.": false} {
 			warnings := fmt.Sprint(servertest.Do(t, s, rpc.ZoneApply, &rpc.ZoneApplyRequest{Zone: zone, Create: true}).Warnings)
 			if strings.Contains(warnings, "such as a.team.corp.example A") != want {
-				t.Errorf("%s: %s", zone, warnings)
+				t.Errorf("creating %s warned %s, want a warning about a.team.corp.example: %t", zone, warnings, want)
 			}
 		}
 	})

@@ -312,7 +312,8 @@ func TestCommand(t *testing.T) {
 		must(t, s.backUpIfDue(t.Context()))
 		s.wantProblem(c.problem)
 		if len(names(t, s.cfg.Path)) != 1 || strings.Contains(s.Status().Problem, "secret") {
-			t.Errorf("%q: %q, %+v", c.args, names(t, s.cfg.Path), s.Status())
+			t.Errorf("with args %q, files = %q and Status() = %+v; want one file and no secret in the problem",
+				c.args, names(t, s.cfg.Path), s.Status())
 		}
 		if c.problem == "" {
 			continue

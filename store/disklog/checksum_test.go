@@ -71,7 +71,7 @@ func TestEveryByteIsChecked(t *testing.T) {
 	}
 	var e raft.Log
 	if _, err := l.Read(1, &e); err != nil || !e.AppendedAt.Equal(made) || !bytes.Equal(e.Data, data) {
-		t.Errorf("%+v, %v", e, err)
+		t.Errorf("Read(1) = %+v, %v; want the time and data that were written", e, err)
 	}
 
 	// The earlier form, in place of the present one.

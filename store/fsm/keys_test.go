@@ -25,19 +25,19 @@ func TestPlainCommands(t *testing.T) {
 	} {
 		cmd, err := f.Encode(TypeKey, op, capability.Latest)
 		if err != nil {
-			t.Fatalf("%q: %v", op.Key, err)
+			t.Fatalf("encoding the command for key %q failed: %v", op.Key, err)
 		}
 		tx := f.state.Begin(1)
 		do, err := f.decode(cmd)
 		if err != nil {
-			t.Fatalf("%q: %v", op.Key, err)
+			t.Fatalf("decoding the command for key %q failed: %v", op.Key, err)
 		}
 		if _, err := do(tx); err != nil {
-			t.Fatalf("%q: %v", op.Key, err)
+			t.Fatalf("applying the command for key %q failed: %v", op.Key, err)
 		}
 		if op.Verb == kv.Set {
 			if e := written(t, tx, op.Key); e == nil || !bytes.Equal(e.Value, op.Value) || e.Flags != op.Flags {
-				t.Errorf("%q: %v", op.Key, e)
+				t.Errorf("entry %q = %v, want the value and flags that were set", op.Key, e)
 			}
 		}
 		tx.Abort()
@@ -101,7 +101,7 @@ func written(t *testing.T, tx *state.Txn, key string) *kv.Entry {
 	t.Helper()
 	out, err := state.Operations{Txn: tx}.Apply([]kv.Op{{KV: &kv.KeyOp{Verb: kv.Get, Key: key}}})
 	if err != nil || len(out) != 1 {
-		t.Fatalf("%q: %v, %v", key, out, err)
+		t.Fatalf("Get(%q) = %v, %v; want one result", key, out, err)
 	}
 	return out[0].KV
 }

@@ -118,14 +118,15 @@ func TestKeyVerbs(t *testing.T) {
 	} {
 		tt.op.Key = "k"
 		if done := f.key(tt.op); done != tt.done {
-			t.Errorf("%d: %s: %v", i, tt.op.Verb, done)
+			t.Errorf("step %d: %s succeeded: %v, want %v", i, tt.op.Verb, done, tt.done)
 		}
 		e := f.entry("k")
 		switch {
 		case tt.value == "-" && e != nil, tt.value != "-" && e == nil:
-			t.Errorf("%d: %s: %v", i, tt.op.Verb, e)
+			t.Errorf("step %d: after %s, entry = %v, want value %q (- means no entry)", i, tt.op.Verb, e, tt.value)
 		case e != nil && (string(e.Value) != tt.value || e.LockIndex != tt.locks || e.Session != tt.by):
-			t.Errorf("%d: %s: %+v", i, tt.op.Verb, e)
+			t.Errorf("step %d: after %s, entry = %+v, want value %q, lock index %d and session %q",
+				i, tt.op.Verb, e, tt.value, tt.locks, tt.by)
 		}
 	}
 	for _, op := range []kv.KeyOp{{Key: "k", Session: "nobody"}, {Key: "k"}} {
@@ -234,7 +235,7 @@ func TestKeyNames(t *testing.T) {
 		{"none", "/", ""},
 	} {
 		if _, got := f.Keys().Names(nil, tt.prefix, tt.separator); strings.Join(got, " ") != tt.want {
-			t.Errorf("%q %q: %q", tt.prefix, tt.separator, got)
+			t.Errorf("Names(%q, %q) = %q, want %q", tt.prefix, tt.separator, got, tt.want)
 		}
 	}
 }
@@ -356,7 +357,7 @@ func TestSessionRefused(t *testing.T) {
 		{kv.Session{Node: "n1"}, "has no ID"},
 	} {
 		if _, err := f.do(func(tx *Txn) error { return SessionWriter{tx}.Create(&tt.s) }); err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%+v: %v", tt.s, err)
+			t.Errorf("Create(%+v) = %v, want an error with %q", tt.s, err, tt.want)
 		}
 	}
 }

@@ -52,6 +52,7 @@ func TestHistorySkipsReplay(t *testing.T) {
 	set(2, catalog.Critical)
 	list, _ := log.List("", 10, func(*history.Change) bool { return true })
 	if len(list) != 1 || list[0].From != catalog.Passing || list[0].To != catalog.Critical || !log.When(1).Before || log.When(2).Before {
-		t.Errorf("%s, %v, %v", asJSON(t, list), log.When(1), log.When(2))
+		t.Errorf("history = %s, When(1) = %v, When(2) = %v; want one change from passing to critical, and only index 1 before the log",
+			asJSON(t, list), log.When(1), log.When(2))
 	}
 }

@@ -87,7 +87,7 @@ func TestWarmupStamps(t *testing.T) {
 	} {
 		now := int64(1000 + i)
 		if _, err := f.do(func(tx *Txn) error { tx.SetTime(now); return step.do(tx) }); err != nil {
-			t.Fatalf("%s: %v", step.name, err)
+			t.Fatalf("step %s failed: %v", step.name, err)
 		}
 		if step.stamped {
 			want = now

@@ -27,7 +27,7 @@ func TestGrants(t *testing.T) {
 		g := grants[what]
 		rules, err := acl.Parse(g.Rules)
 		if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("parsing the rules for %s failed: %v", what, err)
 		}
 		may := acl.NewAuthorizer(rules, acl.Options{KeyListPolicy: true})
 		for _, want := range Every(names) {

@@ -216,7 +216,7 @@ func TestACLReplicated(t *testing.T) {
 			return forAll(secondary, func(a *agent) error { return look(ctx, a) })
 		})
 		if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: waiting for the agents of the secondary datacenter failed: %v", what, err)
 		}
 		return took
 	}

@@ -127,7 +127,7 @@ func (a *agent) command(program string, args ...string) {
 		line = append(line, "CONSUL_HTTP_TOKEN="+*token)
 	}
 	if out, err := a.host.Run(a.lab.ctx, append(append(line, program), args...)...); err != nil {
-		a.lab.t.Fatalf("%s: %s %v: %v\n%s", a.name, program, args, err, out)
+		a.lab.t.Fatalf("on %s, %s %v failed: %v\n%s", a.name, program, args, err, out)
 	}
 }
 

@@ -82,7 +82,7 @@ func TestTorture(t *testing.T) {
 			}
 			begin := time.Now()
 			if err := rig.CheckLinearizable(h.Ops(), checkLimit); err != nil {
-				t.Errorf("%v\n%s", err, explain(h.Ops()))
+				t.Errorf("CheckLinearizable failed: %v\n%s", err, explain(h.Ops()))
 			}
 			figures(t, t.Name(), nil, "operations=%d ok=%d unknown=%d not-done=%d keys=%d checked-in=%v faults=%v",
 				len(ops), counts[rig.OK], counts[rig.Unknown], counts[rig.Fail], len(services), time.Since(begin).Round(time.Millisecond), m.done)

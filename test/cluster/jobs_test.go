@@ -186,7 +186,7 @@ func (o *operator) restart(a *agent) {
 		o.t.Fatal(err)
 	}
 	if err := p.Wait(o.ctx); err != nil {
-		o.t.Fatalf("%s: %v", a.name, err)
+		o.t.Fatalf("waiting for the process on %s failed: %v", a.name, err)
 	}
 	a.start()
 	o.run(a, "operator", "wait-healthy")
@@ -253,7 +253,7 @@ func (o *operator) measure(job string, do func()) {
 	do()
 	o.awaitFresh()
 	if _, err := w.written(w.now(), longWait); err != nil {
-		o.t.Errorf("%s: %v: %v", job, err, w.errors())
+		o.t.Errorf("%s: waiting for a successful write failed: %v; write errors: %v", job, err, w.errors())
 	}
 	pause(o.ctx, span(2*time.Second, 15*time.Second)) // time for a wrong verdict of the leader
 	took := w.now()

@@ -34,7 +34,7 @@ func TestReplace(t *testing.T) {
 				s.start()
 				took, err := await(l.ctx, 3*replaceLimit/2, l.complete)
 				if err != nil {
-					t.Errorf("%s: %v", s.name, err)
+					t.Errorf("waiting for a complete cluster after starting %s failed: %v", s.name, err)
 				}
 				times = append(times, took)
 				w.end() // sameState reads the servers one after the other, so the catalog must not change

@@ -78,7 +78,7 @@ func (w *wan) callLeader(what string, c, leader *agent) {
 		begin := time.Now()
 		name := fmt.Sprintf("call-%d", i)
 		if err := c.place(w.ctx, "dc2", name, "10.6.1.1"); err != nil {
-			w.t.Errorf("%s: %v", what, err)
+			w.t.Errorf("%s: registering in dc2 failed: %v", what, err)
 			continue
 		}
 		var got []struct{ ServiceID string }

@@ -93,7 +93,7 @@ func (w *wanFaults) resolvers() {
 			return nil
 		})
 		if err != nil {
-			w.t.Fatalf("%s: %v", what, err)
+			w.t.Fatalf("waiting for %s failed: %v", what, err)
 		}
 		figures(w.t, what, []time.Duration{took}, "")
 	}
@@ -179,7 +179,7 @@ func (w *wanFaults) dead(what string, meanwhile func()) {
 	if _, err := await(w.ctx, longWait, func(ctx context.Context) error { // waits for a leader
 		return w.dcs[1].servers[0].place(ctx, "", "leads", "10.6.2.3")
 	}); err != nil {
-		w.t.Fatalf("%s: %v", what, err)
+		w.t.Fatalf("%s: waiting for a leader to accept a write failed: %v", what, err)
 	}
 	w.recovers(what, time.Now(), streams)
 	figures(w.t, what+": write to dc2 fails", []time.Duration{refused}, "")

@@ -54,7 +54,7 @@ func TestWANHub(t *testing.T) {
 	for _, a := range w.agents() {
 		for line := range strings.Lines(a.logs()) {
 			if strings.Contains(line, "member-failed") && !strings.Contains(line, dead.name+".dc1") {
-				t.Errorf("%s: %s", a.name, line)
+				t.Errorf("%s logged %s, want a member failure only for the killed server", a.name, line)
 			}
 		}
 	}

@@ -118,7 +118,7 @@ func (w *wanNames) fromMemory() {
 		remote := q.ask(remoteName(asked % knownNames))
 		asked++
 		if remote.rcode != dns.RcodeSuccess {
-			w.t.Errorf("%v", remote)
+			w.t.Errorf("reply for a remote name = %v, want NOERROR", remote)
 		}
 	})
 	figures(w.t, "packets between the datacenters", nil, "without queries=%d with %d queries=%d bytes=%d and %d",

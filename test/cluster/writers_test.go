@@ -196,7 +196,7 @@ func (w *writers) end() {
 			got, err = w.lab.readKey(ctx, w.lab.any(), key, "consistent")
 			return err
 		}); err != nil {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("consistent read of %s failed: %v", key, err)
 			continue
 		}
 		have := 0

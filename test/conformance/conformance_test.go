@@ -62,7 +62,7 @@ func TestRecordedBehaviour(t *testing.T) {
 		t.Errorf("the run did not end in time: %v", err)
 	}
 	for _, f := range r.Report.Failures() {
-		t.Errorf("%s %s\n      %s", f.Suite, f.Name, f.Detail)
+		t.Errorf("case %s %s failed:\n      %s", f.Suite, f.Name, f.Detail)
 	}
 	fmt.Fprintf(os.Stdout, "recorded behaviour, %d files in %v%s", len(work), time.Since(start).Round(time.Millisecond), r.Report)
 }

@@ -343,7 +343,7 @@ func TestCrash(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := a.crash(); (got != "") != want {
-			t.Errorf("%q: %q", log, got)
+			t.Errorf("with log %q, crash() = %q, want a crash: %t", log, got, want)
 		}
 	}
 }

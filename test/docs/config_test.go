@@ -38,7 +38,7 @@ func TestConfigurationBlocks(t *testing.T) {
 			}
 			count[kind]++
 			if err != nil {
-				t.Errorf("%v: %v", b, err)
+				t.Errorf("the example at %v is invalid: %v", b, err)
 			}
 		}
 	}
@@ -83,12 +83,12 @@ func takeConfiguration(t *testing.T, b block) {
 	}
 	_, warnings, err := configs.Load(args, someHost(b.text))
 	if err != nil {
-		t.Errorf("%v: %v", b, err)
+		t.Errorf("loading the example at %v failed: %v", b, err)
 	}
 	for _, w := range warnings {
 		// A warning about a single server is fine in an example.
 		if !strings.HasPrefix(w, "bootstrap_expect = 1") {
-			t.Errorf("%v: %s", b, w)
+			t.Errorf("loading the example at %v warned %q, want no warning", b, w)
 		}
 	}
 }

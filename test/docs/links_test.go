@@ -77,7 +77,7 @@ func TestLinks(t *testing.T) {
 		for _, to := range targets(file, read(t, file)) {
 			count[path.Ext(file)]++
 			if err := to.check(files); err != nil {
-				t.Errorf("%s: %v", file, err)
+				t.Errorf("broken link in %s: %v", file, err)
 			}
 		}
 		return nil
@@ -128,7 +128,7 @@ func TestPrintedPaths(t *testing.T) {
 	for _, row := range regexp.MustCompile(`(?m)^([a-z-]+) +([^\s#]+)#?(\S*)`).FindAllStringSubmatch(read(t, table), -1) {
 		moved[row[1]] = true
 		if err := (target{path.Join("docs", row[2]), row[3]}).check(os.DirFS(top)); err != nil {
-			t.Errorf("%s: %s: %v", table, row[1], err)
+			t.Errorf("%s: broken link for the moved page %s: %v", table, row[1], err)
 		}
 	}
 	for name := range strings.FieldsSeq(`acl backup ca cluster cluster-by-hand containers dns enrolment federation forwarding install

@@ -61,13 +61,13 @@ func TestPages(t *testing.T) {
 	t.Run("a command that fails", func(t *testing.T) {
 		wrong := block{page: "none.md", line: 7, lang: "sh", text: "true\nfalse\ntrue\n"}
 		if out, err := runPage(t, wrong.page, bin, []block{wrong}); err == nil || !strings.Contains(out, "FAILED at none.md:7: false\n") {
-			t.Errorf("%v, %s", err, out)
+			t.Errorf("runPage = %v, %s; want a failure at none.md:7", err, out)
 		}
 	})
 	t.Run("the reader of an enrolled page", func(t *testing.T) {
 		t.Parallel()
 		if out, err := runPage(t, "none.md", bin, readerRights); err != nil {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("runPage failed: %v\n%s", err, out)
 		}
 	})
 	for _, page := range pages(t) {
@@ -79,7 +79,7 @@ func TestPages(t *testing.T) {
 					t.Run("line "+m[1], func(t *testing.T) { harness.Unavailable(t, "%s", m[2]) })
 				}
 				if err != nil {
-					t.Errorf("%v\n%s", err, out)
+					t.Errorf("the page's commands failed: %v\n%s", err, out)
 				}
 			})
 		}

@@ -28,7 +28,7 @@ func TestParsedOnly(t *testing.T) {
 				t.Errorf("%v: the reason is missing: write install=REASON", b)
 			}
 			if out, err := exec.Command("bash", "-n", "-c", b.text).CombinedOutput(); err != nil {
-				t.Errorf("%v: %v, %s", b, err, out)
+				t.Errorf("bash cannot parse the example at %v: %v, %s", b, err, out)
 			}
 			for line := range strings.Lines(strings.ReplaceAll(b.text, "\\\n", " ")) {
 				line, _, _ = strings.Cut(line, " #")

@@ -93,7 +93,7 @@ func TestAddresses(t *testing.T) {
 		} {
 			l, err := h.Listen(t.Context(), c.listen)
 			if err != nil {
-				t.Fatalf("%s: %v", c.listen, err)
+				t.Fatalf("Listen(%s) failed: %v", c.listen, err)
 			}
 			conn, err := h.Dial(t.Context(), c.dial)
 			if !errors.Is(err, c.err) {

@@ -40,14 +40,14 @@ func runMake(t *testing.T, args ...string) (string, error) {
 
 func TestMakeTargets(t *testing.T) {
 	if out, err := runMake(t, strings.Fields("-n "+releasedTargets)...); err != nil {
-		t.Errorf("%v:\n%s", err, out)
+		t.Errorf("make -n with the released targets failed: %v\n%s", err, out)
 	}
 }
 
 func TestMakeInteropName(t *testing.T) {
 	want, err := runMake(t, "-n", "interop-dns")
 	if err != nil {
-		t.Fatalf("%v:\n%s", err, want)
+		t.Fatalf("make -n interop-dns failed: %v\n%s", err, want)
 	}
 	if got, err := runMake(t, "-n", "interop", "NAME=dns"); err != nil || got != want {
 		t.Errorf("NAME=dns: %v, got:\n%swant:\n%s", err, got, want)

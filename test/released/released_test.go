@@ -30,7 +30,7 @@ func run(t *testing.T, script string, args ...string) {
 	out, err := exec.CommandContext(t.Context(), "python3", append([]string{script}, args...)...).CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
-		t.Errorf("%s %v: %v", script, args, err)
+		t.Errorf("running %s %v failed: %v", script, args, err)
 	}
 }
 

@@ -64,7 +64,7 @@ func TestSeedDecides(t *testing.T) {
 	output := func(name string, args ...string) string {
 		out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", name, err, out)
+			t.Fatalf("running %s failed: %v\n%s", name, err, out)
 		}
 		return string(out)
 	}

@@ -58,7 +58,7 @@ func TestLongTestsAreListed(t *testing.T) {
 func TestRunReportsFailure(t *testing.T) {
 	for command, fails := range map[string]bool{"true": false, "false": true, "echo no JSON": true} {
 		if err := run(strings.Fields(command), ""); (err != nil) != fails {
-			t.Errorf("%s: %v", command, err)
+			t.Errorf("run(%s) = %v, want an error: %t", command, err, fails)
 		}
 	}
 }

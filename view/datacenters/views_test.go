@@ -269,7 +269,7 @@ func TestPrefetchAndToken(t *testing.T) {
 		want("all are subscribed to")
 		for _, name := range []string{"web", "pay-a", "pay-b"} {
 			if v, _, err := w.Service(t.Context(), "dc2", name); err != nil || v == nil {
-				t.Errorf("%s: %v, %v", name, v, err)
+				t.Errorf("Service(dc2, %s) = %v, %v; want a view", name, v, err)
 			}
 		}
 	})

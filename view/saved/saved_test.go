@@ -103,7 +103,7 @@ func TestSaved(t *testing.T) {
 		}
 		for p, mode := range map[string]os.FileMode{path: durable.FileMode, filepath.Dir(path): durable.DirMode} {
 			if fi, err := os.Stat(p); err != nil || fi.Mode().Perm() != mode {
-				t.Errorf("%s: %v %v", p, fi, err)
+				t.Errorf("Stat(%s) = %v, %v; want mode %v", p, fi, err, mode)
 			}
 		}
 		// Close writes the remaining changes.
@@ -133,7 +133,7 @@ func TestSavedScrubs(t *testing.T) {
 		synctest.Wait()
 		data, err := os.ReadFile(path)
 		if err != nil || bytes.Contains(data, []byte("hidden")) || !bytes.Contains(data, []byte("web")) {
-			t.Errorf("%q %v", data, err)
+			t.Errorf("saved file = %q, %v; want web and nothing of the dropped service", data, err)
 		}
 	})
 }

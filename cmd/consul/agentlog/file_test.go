@@ -52,7 +52,7 @@ func TestLogFile(t *testing.T) {
 		t.Errorf("files %v with %q", names, got)
 	}
 	if info, err := os.Stat(filepath.Join(dir, "consul.log")); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("%v, %v", info, err)
+		t.Errorf("Stat of consul.log = %v, %v; want mode 0600", info, err)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestLogFileName(t *testing.T) {
 			t.Fatal(err)
 		}
 		if l.Path() != filepath.Join(dir, want) {
-			t.Errorf("%q: %s", in, l.Path())
+			t.Errorf("for %q, Path() = %s, want %s", in, l.Path(), filepath.Join(dir, want))
 		}
 		if err := l.Close(); err != nil {
 			t.Error(err)

@@ -29,7 +29,7 @@ func TestSyslogSeverities(t *testing.T) {
 		`{"@level":"error","@message":"x"}` + "\n", "no level\n", "\n",
 	} {
 		if n, err := w.Write([]byte(line)); n != len(line) || err != nil {
-			t.Errorf("%q: %d, %v", line, n, err)
+			t.Errorf("Write(%q) = %d, %v; want %d, nil", line, n, err, len(line))
 		}
 	}
 	want := fakeSyslog{"info|agent: hello: k=v", "warning|agent: careful", "err|agent: bad [TRACE]",
@@ -51,7 +51,8 @@ func TestSyslogFacilities(t *testing.T) {
 		}
 		s, warnings, err := configs.Load([]string{"-config-file=" + file, "-bind=127.0.0.1"}, configs.SystemHost())
 		if err != nil || !s.Log.Syslog || s.Log.SyslogFacility != name || strings.Contains(strings.Join(warnings, " "), "syslog") {
-			t.Errorf("%s: %v, %q", name, err, warnings)
+			t.Errorf("Load with facility %s = %v, warnings %q; want syslog enabled with that facility and no warning about it",
+				name, err, warnings)
 		}
 	}
 }
@@ -66,6 +67,6 @@ func TestEveryWriterGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := (everyWriter{closed, &b}).Write([]byte("line")); err == nil || b.String() != "line" {
-		t.Errorf("%v, %q", err, b.String())
+		t.Errorf("Write = %v and the second writer has %q; want an error and the line", err, b.String())
 	}
 }

@@ -38,7 +38,7 @@ func TestFlagsBeforeEnvironment(t *testing.T) {
 
 func TestWrap(t *testing.T) {
 	if got := wrap("aa bb  cc dddddddd e", 5); got != "aa bb\ncc\ndddddddd\ne" {
-		t.Errorf("%q", got)
+		t.Errorf("wrap = %q, want %q", got, "aa bb\ncc\ndddddddd\ne")
 	}
 }
 

@@ -48,7 +48,7 @@ func TestClientFiles(t *testing.T) {
 			return nil
 		}).Run([]string{"-http-addr=" + s.URL, "-ca-file=ca", tt.flag})
 		if !strings.Contains(out.String(), tt.want) || os.Getenv(api.HTTPTokenFileEnvName) != tt.env {
-			t.Errorf("%+v: %s", tt, &out)
+			t.Errorf("%+v: the command printed %q, want %q and an unchanged environment", tt, &out, tt.want)
 		}
 	}
 }

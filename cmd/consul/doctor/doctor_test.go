@@ -191,7 +191,7 @@ func TestHealthy(t *testing.T) {
 			}
 			for _, f := range found {
 				if f.Level != OK {
-					t.Errorf("%+v", f)
+					t.Errorf("doctor found %+v, want only OK findings", f)
 				}
 			}
 			if len(found) < 10 {
@@ -344,7 +344,7 @@ func TestPlantedFaults(t *testing.T) {
 			}) {
 				t.Errorf("not found among %d:", len(found))
 				for _, f := range found {
-					t.Errorf("%+v", f)
+					t.Errorf("doctor found %+v", f)
 				}
 			}
 		})
@@ -421,7 +421,7 @@ func TestMachine(t *testing.T) {
 		t.Errorf("%d files (%v), by /proc %d (%v)", mine, err, theirs, err2)
 	}
 	if r, err := m.room(t.TempDir()); err != nil || r.bytes == 0 || r.files == 0 {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("room = %+v, %v; want free bytes and files", r, err)
 	}
 	if _, err := m.synced(); err != nil {
 		t.Errorf("the kernel's clock: %v", err)

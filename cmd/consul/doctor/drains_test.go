@@ -19,6 +19,6 @@ func TestDrains(t *testing.T) {
 	p.components(t.Context())
 	if len(p.found) != 1 || !strings.Contains(p.found[0].Text, "zone b out of the answers until 2001") ||
 		!strings.HasSuffix(p.found[0].Remedy, "consul drain cancel ab") {
-		t.Errorf("%v", p.found)
+		t.Errorf("components found %v, want one finding on the drain of zone b with the command that cancels it", p.found)
 	}
 }

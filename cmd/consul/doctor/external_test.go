@@ -28,7 +28,7 @@ func TestExternalChecks(t *testing.T) {
 		p := &checker{client: client, hasLeader: true}
 		p.components(t.Context())
 		if len(p.found) != len(want) {
-			t.Fatalf("%s: %v", status, p.found)
+			t.Fatalf("status %s: components found %v, want %d findings", status, p.found, len(want))
 		}
 		for i, text := range want {
 			if !strings.Contains(fmt.Sprint(p.found[i]), text) {

@@ -27,7 +27,7 @@ func TestFullCopies(t *testing.T) {
 		{"only the names of dc3 ", "raise full_copy.memory_mb"},
 	}
 	if len(p.found) != len(want) {
-		t.Fatalf("%v", p.found)
+		t.Fatalf("doctor found %v, want %d findings", p.found, len(want))
 	}
 	for i, w := range want {
 		if f := p.found[i]; !strings.Contains(f.Text, w.text) || !strings.HasPrefix(f.Remedy, w.remedy) {

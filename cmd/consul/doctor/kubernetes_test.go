@@ -26,7 +26,7 @@ func TestKubernetes(t *testing.T) {
 	p.kubernetes(t.Context())
 	want := []string{"a is up to date", "b sends no heartbeats", "c are stale: consul-kubernetes runs", "d are stale", "e are critical"}
 	if len(p.found) != len(want) {
-		t.Fatalf("%v", p.found)
+		t.Fatalf("kubernetes found %v, want %q", p.found, want)
 	}
 	for i, f := range p.found {
 		if !strings.Contains(f.Text, "cluster "+want[i]) || (f.Remedy == "") != (i == 0) {

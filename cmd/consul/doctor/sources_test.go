@@ -29,7 +29,7 @@ func TestSources(t *testing.T) {
 		{Level: Advice, Text: "c has not been read yet"},
 	}
 	if len(p.found) != len(want) {
-		t.Fatalf("%v", p.found)
+		t.Fatalf("doctor found %v, want %v", p.found, want)
 	}
 	for i, w := range want {
 		if f := p.found[i]; f.Level != w.Level || !strings.Contains(f.Text, w.Text) {

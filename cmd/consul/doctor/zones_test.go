@@ -22,7 +22,7 @@ func TestZones(t *testing.T) {
 	}
 	p := &checker{client: client, hasLeader: true}
 	if p.zones(t.Context()); len(p.found) != 1 || !strings.Contains(p.found[0].Text, "h.z SSHFP: a fingerprint of type 2 needs 64") {
-		t.Errorf("%v", p.found)
+		t.Errorf("zones found %v, want one finding on the length of the SSHFP fingerprint", p.found)
 	}
 }
 
@@ -69,6 +69,6 @@ func TestZonesAboveTheLimitsOfBIND(t *testing.T) {
 	}
 	p := &checker{client: client, hasLeader: true}
 	if p.zones(t.Context()); len(p.found) != 1 || !strings.Contains(p.found[0].Text, "pool.z A has 101 records") {
-		t.Errorf("%v", p.found)
+		t.Errorf("zones found %v, want one finding on the 101 records of pool.z", p.found)
 	}
 }

@@ -79,7 +79,7 @@ func TestTaggedAddresses(t *testing.T) {
 	} {
 		got, err := taggedAddresses(command.Map{"wan": text})
 		if err != nil || got["wan"] != want {
-			t.Errorf("%s: %v, %v", text, got, err)
+			t.Errorf("taggedAddresses(%s) = %v, %v; want wan to be %v", text, got, err, want)
 		}
 	}
 	if _, err := taggedAddresses(command.Map{"wan": "h:99999"}); err == nil {

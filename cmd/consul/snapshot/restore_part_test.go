@@ -55,7 +55,7 @@ func (s *site) do(method, path, format string, args ...any) string {
 	s.t.Helper()
 	var out json.RawMessage
 	if err := s.try(root, method, path, fmt.Sprintf(format, args...), &out); err != nil && !errors.Is(err, io.EOF) {
-		s.t.Fatalf("%s %s: %v", method, path, err)
+		s.t.Fatalf("request %s %s failed: %v", method, path, err)
 	}
 	var ids struct{ ID, AccessorID string }
 	_ = json.Unmarshal(out, &ids) // not every answer is an object
@@ -234,7 +234,7 @@ func TestRestoreInterrupted(t *testing.T) {
 	<-passed
 	err := errors.Join(cmd.Process.Signal(os.Interrupt), cmd.Wait())
 	if cmd.ProcessState.ExitCode() != 1 || !regexp.MustCompile("interrupted.*repeat the command").MatchString(out.String()) {
-		t.Fatalf("%v\n%s", err, &out)
+		t.Fatalf("the interrupted command ended with %v, want exit status 1 and advice to repeat it:\n%s", err, &out)
 	}
 	if n := strings.Count(s.run(0, "kv get -keys app/"), "\n"); n == 0 || n == 200 {
 		t.Fatalf("%d keys after the interruption", n)

@@ -189,7 +189,7 @@ func TestSnapshotInspect(t *testing.T) {
 	var in snapfile.Inspection
 	if err := json.Unmarshal([]byte(out), &in); err != nil || in.Meta.Index != 17 || len(in.Stats) != 2 ||
 		in.Stats[0].Name != "Register" || len(in.StatsKV) != 2 || in.TotalSizeKV == 0 {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("decoding the output of snapshot inspect gave %v, want index 17, 2 record types and 2 key prefixes:\n%s", err, out)
 	}
 
 	// The unpacked state.bin, first intact and then damaged.

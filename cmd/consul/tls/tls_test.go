@@ -72,7 +72,7 @@ func TestTLSCreate(t *testing.T) {
 			t.Errorf("%s: names %q, want %q", tt.args, c.DNSNames, tt.names)
 		}
 		if err := c.CheckSignatureFrom(ca); err != nil {
-			t.Errorf("%s: %v", tt.args, err)
+			t.Errorf("%s: the certificate is not signed by the CA: %v", tt.args, err)
 		}
 		info, err := os.Stat(tt.base + "-key.pem")
 		if err != nil || info.Mode() != 0o600 {

@@ -253,12 +253,12 @@ func TestRead(t *testing.T) {
 	} {
 		got, ok := Read("p", "s", &api.KVPair{Key: key, Value: []byte("v")})
 		if !ok || got.Node != want.Node || got.Ack != want.Ack || got.Exit != want.Exit || string(got.Output) != string(want.Output) {
-			t.Errorf("%s: %+v, %v", key, got, ok)
+			t.Errorf("Read(%s) = %+v, %v; want %+v, true", key, got, ok, want)
 		}
 	}
 	for _, key := range []string{"p/s/job", "p/s/n1", "p/s/n1/other", "p/x/n1/ack", "q/s/n1/ack", ""} {
 		if got, ok := Read("p", "s", &api.KVPair{Key: key}); ok {
-			t.Errorf("%s: %+v", key, got)
+			t.Errorf("Read(%s) = %+v, want the key to be ignored", key, got)
 		}
 	}
 }

@@ -187,7 +187,7 @@ func TestEvents(t *testing.T) {
 		}
 		for i, id := range []string{a, b, c} {
 			if strings.Count(got[i], `"ID":`) != 1 || !strings.Contains(got[i], id) {
-				t.Errorf("%d: %s", i, got[i])
+				t.Errorf("notification %d = %s, want only the ID %s", i, got[i], id)
 			}
 		}
 	})
@@ -239,7 +239,7 @@ func TestProgram(t *testing.T) {
 	p := &Program{Args: Shell("cat; echo index=$CONSUL_INDEX; exit 7"), Out: &out}
 	err := p.Run(t.Context(), 42, map[string]int{"a": 1})
 	if err == nil || err.Error() != "exit status 7" || out.String() != "{\"a\":1}\nindex=42\n" {
-		t.Errorf("%v, %q", err, out.String())
+		t.Errorf("Run = %v with output %q, want exit status 7 after the JSON and the index", err, out.String())
 	}
 	for _, args := range [][]string{nil, {"/nothing/here"}} {
 		if err := (&Program{Args: args}).Run(t.Context(), 1, nil); err == nil {
@@ -293,14 +293,14 @@ func TestURL(t *testing.T) {
 	var out bytes.Buffer
 	u := &URL{Path: s.URL, Header: map[string][]string{"x-foo": {"bar", "baz"}, "Host": {"other"}}, Out: &out}
 	if err := u.Run(t.Context(), 42, []int{1}); err != nil || got != "POST other 42 application/json bar+baz [1]\n" {
-		t.Errorf("%v, %q", err, got)
+		t.Errorf("Run = %v and the server got %q, want a POST with the host, index, headers and JSON", err, got)
 	}
 	if out.Len() != maxAnswer {
 		t.Errorf("%d bytes of the answer were read", out.Len())
 	}
 	u = &URL{Path: s.URL + "/refused", Method: http.MethodPut, Timeout: time.Minute}
 	if err := u.Run(t.Context(), 1, nil); err == nil || !strings.Contains(err.Error(), "418") || !strings.HasPrefix(got, "PUT ") {
-		t.Errorf("%v, %q", err, got)
+		t.Errorf("Run = %v and the server got %q, want a PUT and an error with status 418", err, got)
 	}
 	tls := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	tls.Config.ErrorLog = log.New(io.Discard, "", 0) // discards the error of the rejected handshake
@@ -334,7 +334,7 @@ func TestNewToken(t *testing.T) {
 			},
 		})
 		if got := fmt.Sprint(s.asked); err != nil || got != "[/v1/catalog/nodes /v1/catalog/nodes?index=5 /v1/catalog/nodes]" {
-			t.Errorf("%s, %v", got, err)
+			t.Errorf("requests = %s, %v; want no index, index 5, then no index", got, err)
 		}
 	})
 }

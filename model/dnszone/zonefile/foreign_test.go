@@ -19,7 +19,7 @@ func TestSpellingsOfBIND(t *testing.T) {
 func TestBadEscapes(t *testing.T) {
 	for _, line := range zones.BadEscapes() {
 		if got := imported(corp, line, nil, false); !strings.HasPrefix(got, "dir/z, line 1: ") || !strings.Contains(got, "three decimal digits") {
-			t.Errorf("%s: %s", line, got)
+			t.Errorf("importing %s gave %s, want an error in line 1 that asks for three decimal digits", line, got)
 		}
 	}
 }

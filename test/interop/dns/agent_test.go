@@ -163,7 +163,7 @@ func (a *agent) put(path, body string) {
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
-		a.t.Fatalf("%s: %s: %s", path, resp.Status, text)
+		a.t.Fatalf("request for %s = %s %s, want 200", path, resp.Status, text)
 	}
 }
 

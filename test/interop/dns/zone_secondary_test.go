@@ -115,7 +115,7 @@ func TestSigningSecondary(t *testing.T) {
 	for name, want := range map[string]string{"web": "; fully validated", "nothing": "; negative response, fully validated"} {
 		out := output(t, "delv", "@"+s.Addr, "-a", s.Dir+"/anchor", "+root="+s.Zone, name+"."+s.Zone, "A")
 		if !strings.Contains(out, want) {
-			t.Errorf("%s: %s", name, out)
+			t.Errorf("delv for %s printed %s, want %q", name, out, want)
 		}
 	}
 }

@@ -148,7 +148,7 @@ func (s *site) postgres() func() *rig.Process {
 	as := []string{"setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"}
 	for _, args := range [][]string{{"chown", "postgres", data}, append(as, dirs[0]+"/initdb", "-N", "-A", "trust", data)} {
 		if out, err := s.target.Run(s.t.Context(), args...); err != nil {
-			s.t.Fatalf("%v: %v: %s", args, err, out)
+			s.t.Fatalf("running %v failed: %v: %s", args, err, out)
 		}
 	}
 	return func() *rig.Process {

@@ -60,7 +60,7 @@ func TestBranchesBehindNAT(t *testing.T) {
 		wg.Go(func() {
 			for ; sleep.For(ctx, 50*time.Millisecond); asked.Add(1) {
 				if _, err := clientA.dig(t.Context(), name, 80); err != nil {
-					t.Errorf("%s: %v", what, err)
+					t.Errorf("%s: the DNS query failed: %v", what, err)
 				}
 			}
 		})

@@ -30,7 +30,7 @@ func TestNPMConsul(t *testing.T) {
 	addr, _ := agent(t)
 	out, err := exec.CommandContext(t.Context(), "node", main, addr).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the Node.js client failed: %v\n%s", err, out)
 	}
 	if string(out) != "done\n" {
 		t.Errorf("output %q", out)

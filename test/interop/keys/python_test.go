@@ -17,7 +17,7 @@ func TestPythonConsul(t *testing.T) {
 	addr, _ := agent(t)
 	out, err := exec.CommandContext(t.Context(), python, "testdata/python.py", addr).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the Python client failed: %v\n%s", err, out)
 	}
 	if string(out) != "done\n" {
 		t.Errorf("output %q", out)

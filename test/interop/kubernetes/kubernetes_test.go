@@ -183,7 +183,7 @@ func TestServices(t *testing.T) {
 		}
 		web, _, err := d.API.Health().Service("web", "k8s", false, nil)
 		if err != nil || len(web) != 2 || *web[0].Service.Locality != (api.Locality{Region: "eu", Zone: "a"}) {
-			t.Errorf("%v, %v", web, err)
+			t.Errorf("health of web = %v, %v; want 2 instances, the first in region eu and zone a", web, err)
 		}
 		_, err = d.API.Catalog().Deregister(&api.CatalogDeregistration{Node: "k8s-sync"}, nil)
 		lab.Must(t, err)

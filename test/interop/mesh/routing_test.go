@@ -116,7 +116,7 @@ func TestFirstConnectionAndExplainWithoutServers(t *testing.T) {
 	for _, name := range []string{"a", "split", "split"} {
 		by, err := call(addr[name], 100)
 		if got += string(by); err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("calling %s failed: %v", name, err)
 		}
 	}
 	if got != "abc" && got != "acb" {

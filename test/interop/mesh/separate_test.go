@@ -93,7 +93,7 @@ func (l *load) repeat(what string, count *atomic.Int64, do func() error) {
 	l.wg.Go(func() {
 		for tick := time.Tick(5 * time.Millisecond); !l.done.Load(); <-tick {
 			if err := do(); err != nil {
-				l.t.Errorf("%s %s: %v", time.Now().Format(time.StampMilli), what, err)
+				l.t.Errorf("at %s, %s failed: %v", time.Now().Format(time.StampMilli), what, err)
 				return
 			}
 			count.Add(1)

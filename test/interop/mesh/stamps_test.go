@@ -261,11 +261,11 @@ func TestWithoutStamps(t *testing.T) {
 		for _, d := range []*net.Dialer{bound, onePort(port)} {
 			c, err := d.Dial("tcp4", host+":80")
 			if err != nil {
-				t.Fatalf("%s: %v", state, err)
+				t.Fatalf("%s: Dial failed: %v", state, err)
 			}
 			defer c.Close()
 			if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
-				t.Errorf("%s: %v", state, err)
+				t.Errorf("%s: reading the first byte failed: %v", state, err)
 			}
 		}
 		c, err := onePort(port).Dial("tcp4", host+":81")

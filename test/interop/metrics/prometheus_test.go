@@ -52,7 +52,7 @@ func program(t *testing.T, name string) string {
 func TestRulesAreAccepted(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), program(t, "promtool"), "check", "rules", rules).CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte("SUCCESS")) {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("promtool check rules = %v, want SUCCESS:\n%s", err, out)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestRulesAreAccepted(t *testing.T) {
 func TestAlertsFire(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), program(t, "promtool"), "test", "rules", filepath.Join("testdata", "alerts_test.yml"))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("promtool test rules failed: %v\n%s", err, out)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestPageIsAccepted(t *testing.T) {
 	cmd.Stdin = strings.NewReader(text)
 	out, err := cmd.CombinedOutput()
 	if exit := new(exec.ExitError); err != nil && (!errors.As(err, &exit) || exit.ExitCode() != 3) { // status 3: the page is valid, with complaints
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("promtool ended with %v, want exit status 0 or 3:\n%s", err, out)
 	}
 	complaints := 0
 	for line := range strings.Lines(string(out)) {
@@ -161,7 +161,7 @@ func scrapes(t *testing.T, way string) {
 		if way == byCatalog && bytes.Contains(out, []byte("consul_sd_configs not found")) {
 			t.Skip("this Prometheus was built without consul_sd")
 		}
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("promtool check config failed: %v\n%s", err, out)
 	}
 	resolv := filepath.Join(dir, "resolv.conf")
 	if err := os.WriteFile(resolv, []byte("nameserver "+a.addr+"\n"), 0o644); err != nil {

@@ -64,7 +64,7 @@ func TestMassRemovalIsRepaired(t *testing.T) {
 	}
 	for _, c := range commands {
 		if out, err := shell(c[1]); err != nil {
-			t.Fatalf("%s: %v\n%s", c[1], err, out)
+			t.Fatalf("running %s failed: %v\n%s", c[1], err, out)
 		}
 	}
 	zone, err := shell("consul dns zone export corp.example")

@@ -74,7 +74,7 @@ func TestSecondariesTakeAllData(t *testing.T) {
 	}
 	cli := lab.Program{Path: server.Binary, Env: []string{"CONSUL_HTTP_ADDR=" + server.Addr + ":8500"}}
 	if out, err := cli.Try(t.Context(), "dns", "zone", "import", "-yes", apex, lab.File(t, "zone", text.String())); err != nil {
-		t.Fatalf("%.2000v: %.2000s", err, out)
+		t.Fatalf("consul dns zone import failed: %.2000v: %.2000s", err, out)
 	}
 	lab.Program{Path: "named"}.Serve(t, "-g", "-c", lab.File(t, "named.conf", fmt.Sprintf(`options { directory %q; pid-file none;
 		session-keyfile none; listen-on port 5301 { 127.0.0.1; }; listen-on-v6 { none; }; recursion no; notify no; dnssec-validation no; };
@@ -104,7 +104,7 @@ func TestSpellingsAsBIND(t *testing.T) {
 	for _, c := range zones.Spellings() {
 		written, err := load("a " + c.Written)
 		if usual, _ := load("a " + c.Usual); err != nil || written != usual {
-			t.Errorf("%s: %v\n%s\n%s", c.Written, err, written, usual)
+			t.Errorf("loading %s gave %v and\n%s\nwant\n%s", c.Written, err, written, usual)
 		}
 	}
 	for _, line := range zones.BadEscapes() {

@@ -81,7 +81,7 @@ func run(t *testing.T, server string, command ...string) []string {
 	args := append([]string{"-m", "sh", "-c", `mount --bind "$0" /etc/resolv.conf && exec "$@"`, conf}, command...)
 	out, err := lab.Program{Path: "unshare"}.Try(t.Context(), args...)
 	if err != nil {
-		t.Fatalf("%.200s ... %s", err, err.Error()[max(0, len(err.Error())-500):])
+		t.Fatalf("the command failed with the test's resolv.conf: %.200s ... %s", err, err.Error()[max(0, len(err.Error())-500):])
 	}
 	return strings.Split(out, "\n")
 }

@@ -53,6 +53,6 @@ func (b *browser) accessible() {
 	var problems []string
 	b.run(accessibility, &problems)
 	for _, p := range problems {
-		b.t.Errorf("%s: %s", b.page, p)
+		b.t.Errorf("accessibility problem on page %s: %s", b.page, p)
 	}
 }

@@ -103,7 +103,7 @@ func TestLists(t *testing.T) {
 			b.sees("Saved")
 			var stored struct{ Description string }
 			if err := w.ask(http.MethodGet, "/v1/acl/policy/"+id, "", &stored); err != nil || stored.Description != "one\ntwo"+typed {
-				t.Errorf("%q, %v", stored.Description, err)
+				t.Errorf("stored description = %q, %v; want %q", stored.Description, err, "one\ntwo"+typed)
 			}
 		}
 	})

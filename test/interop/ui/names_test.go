@@ -305,7 +305,7 @@ func TestNames(t *testing.T) {
 		b.sees("Deleted.")
 		var left json.RawMessage
 		if err := w.ask(http.MethodGet, "/v1/dns/zones", "", &left); err != nil || strings.Contains(string(left), "lab.example") {
-			t.Errorf("%s %v", left, err)
+			t.Errorf("zones = %s, %v; want no lab.example", left, err)
 		}
 	})
 

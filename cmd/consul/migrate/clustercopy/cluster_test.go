@@ -125,7 +125,7 @@ func TestMissingListPrunesNothing(t *testing.T) {
 		return &Cluster{Timeout: time.Hour, Client: &consulhttp.Client{URL: "http://x", Transport: scripted{"/v1/acl/roles": answer}}}
 	}
 	if p, err := Compare(t.Context(), roles(), cluster("404"), cluster(`200 [{"Name":"a"}]`)); err != nil || len(p.Changes) > 0 {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("Compare = %+v, %v; want no changes", p, err)
 	}
 }
 

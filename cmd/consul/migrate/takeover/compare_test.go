@@ -24,7 +24,7 @@ func changes(t *testing.T, old files) (keys []string, report string) {
 	}
 	after, _, err := configs.Validate([]string{"new/etc"}, "", configs.SystemHost())
 	if err != nil {
-		t.Fatalf("%s: %v", report, err)
+		t.Fatalf("Validate of the new files failed after the report %s: %v", report, err)
 	}
 	keys, _ = configs.Diff(before, after)
 	return slices.DeleteFunc(keys, func(key string) bool { return key == "data_dir" }), report
