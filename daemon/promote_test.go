@@ -187,6 +187,7 @@ func (s *sites) wantUncopied(key string, want ...string) string {
 	return string(text)
 }
 
+// sever cuts the network between the agents whose keys begin with a and those whose keys begin with b. mend restores it.
 func (s *sites) sever(a, b string) { s.between(a, b, s.net.Cut) }
 func (s *sites) mend(a, b string)  { s.between(a, b, s.net.Heal) }
 
