@@ -112,7 +112,7 @@ func TestWhatIsWritten(t *testing.T) {
 		{"-datacenter=old -for=1h", "", "upgrade all servers first"},
 		{"cancel AB2", "DELETE /v1/drain/ab20?dc=dc2 { map[]  false   0s} ", ""},
 		{"cancel -datacenter=dc1 a", "DELETE /v1/drain/ab10?dc=dc1 { map[]  false   0s} ", ""},
-		{"cancel ab", "", "several IDs"},
+		{"cancel ab", "", "several drains match"},
 		{"cancel c", "", "no active drain"},
 	} {
 		code, _, errs := commandtest.Run(t, Commands(), strings.Fields("drain "+tt.line)...)
