@@ -15,7 +15,6 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
-	"consul.internal/generic"
 	"consul.internal/test/harness"
 	"consul.internal/test/memnet"
 	"go.uber.org/zap"
@@ -42,7 +41,6 @@ type cluster struct {
 
 	mu    sync.Mutex
 	names map[string]netip.Addr // addresses of the host names
-	kinds []generic.Kind        // of the agents that start from now on
 }
 
 // labNode is a machine of the cluster with an agent.
@@ -161,7 +159,7 @@ func (c *cluster) start(n *labNode) error {
 	args := append([]string{
 		"-node=" + n.name, "-node-id=" + n.id, "-bind=" + n.ip, "-http-port=-1", "-dns-port=-1", "-data-dir=" + n.dir,
 	}, n.args...)
-	opts := daemon.Options{Network: host, Lookup: c.lookup, Host: machine(n), TestKinds: c.kinds}
+	opts := daemon.Options{Network: host, Lookup: c.lookup, Host: machine(n)}
 	if n.nic != nil {
 		args, opts.Host = append(args, "-bind=0.0.0.0"), n.nic.host(opts.Host)
 	}

@@ -24,7 +24,6 @@ import (
 	"consul.internal/federation"
 	"consul.internal/federation/callmetrics"
 	"consul.internal/federation/pools"
-	"consul.internal/generic"
 	"consul.internal/httpapi"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/boottime"
@@ -67,8 +66,6 @@ type Options struct {
 	Move *Move
 	// Sockets keeps the DNS sockets open across a restart; nil without systemd.
 	Sockets *fdstore.Store
-	// TestKinds are extra object kinds for tests. They are stored and served in addition to generic.Kinds.
-	TestKinds []generic.Kind
 }
 
 // Info holds the facts about an agent that are available before Open.

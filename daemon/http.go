@@ -21,8 +21,7 @@ const httpDrain = 5 * time.Second
 
 func (d *Daemon) httpDeps() httpapi.Deps {
 	deps := httpapi.Deps{
-		TestKinds: d.opts.TestKinds,
-		Caller:    d.caller, Local: d.local, Proxy: d.reporter, Process: process{d}, Pool: d.pools,
+		Caller: d.caller, Local: d.local, Proxy: d.reporter, Process: process{d}, Pool: d.pools,
 		Snapshots: d.snapshots(), Events: d.pools.Events(), Log: d.log.Named("http"),
 		Connect: d.connectDeps(), Tokens: d.tokens, Audit: d.audit, Sources: &d.sources,
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),

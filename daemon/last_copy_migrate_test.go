@@ -40,7 +40,7 @@ func (s *sites) migrateToNewCluster(from string) (leftOut []string) {
 	}
 	m := &clustercopy.Migration{From: side(from), To: side("9s1")}
 	mustSucceed(s.t, m.Prepare(ctx))
-	for _, k := range append(clustercopy.Kinds(), clustercopy.GenericKinds(s.kinds)...) {
+	for _, k := range clustercopy.Kinds() {
 		p, err := m.Compare(ctx, k)
 		mustSucceed(s.t, err)
 		mustSucceed(s.t, p.Apply(ctx, m.To, false, func(int) {}))

@@ -143,7 +143,7 @@ func (m *matrix) makeEnrolment() {
 	m.t.Helper()
 	for _, kind := range []string{trust.KindMachines, trust.KindInvitations} {
 		o := generic.Object{Kind: kind, Level: capability.Continuity, Name: "kept", Value: []byte(`{"Services": ["kept"]}`)}
-		good(m.Store().ChangeObject(m.t.Context(), &fsm.ChangeObject{Object: o}))(m.t)
+		mustSucceed(m.t, m.Store().ChangeObject(m.t.Context(), &fsm.ChangeObject{Object: o}))
 	}
 }
 

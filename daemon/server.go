@@ -3,13 +3,11 @@ package daemon
 import (
 	"context"
 	"net/netip"
-	"slices"
 	"sync"
 
 	"consul.internal/agent/tokens"
 	"consul.internal/dnsserver/rights"
 	"consul.internal/federation/callmetrics"
-	"consul.internal/generic"
 	"consul.internal/gossip"
 	"consul.internal/internal/metrics"
 	"consul.internal/model/changefeed"
@@ -53,7 +51,6 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	}
 	cfg := s.Operations
 	cfg.Node, cfg.DataDir = s.Node.Name, s.Paths.DataDir
-	cfg.Kinds = slices.Concat(generic.Kinds(), d.opts.TestKinds)
 	cfg.ACL.WouldDeny = d.dryRun.Report
 	cfg.ACL.TakeReset = func() uint64 { return aclops.TakeReset(s.Paths.DataDir, d.log) }
 	cfg.ACL.AlwaysReset = d.keeper != nil

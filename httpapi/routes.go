@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"slices"
 
-	"consul.internal/generic"
 	"consul.internal/httpapi/acl"
 	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
@@ -129,7 +128,7 @@ func (s *Server) routes() []edge.Route {
 		s.situation().Routes(),
 		intentions.Routes(s.Base, proxy.TrialRecorder(s.deps.Log, s.deps.Metrics)),
 		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
-		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base, slices.Concat(generic.Kinds(), s.deps.TestKinds)),
+		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base),
 		enrolment.Routes(s.Base, s.deps.Enrolment), revisions.Routes(s.Base, s.deps.OwnDNS))
 }
 

@@ -19,7 +19,6 @@ import (
 	"consul.internal/agent/sources"
 	"consul.internal/agent/tokens"
 	"consul.internal/dnsserver/readiness"
-	"consul.internal/generic"
 	"consul.internal/httpapi/connect"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
@@ -85,8 +84,6 @@ type Deps struct {
 	Place steer.Client
 	// Connect provides the agent's service mesh certificates.
 	Connect connect.Deps
-	// TestKinds are object kinds that tests add to generic.Kinds.
-	TestKinds []generic.Kind
 	// Configuration compares the agent's running configuration with its files. It is nil if the agent has no command line, as in tests.
 	Configuration func() condition.Configuration
 	// Enrolment returns the machine's enrolment status. It is nil unless identity_dir is set.

@@ -108,7 +108,6 @@ func All() Contract {
 		TSIGCreate.Operation(),
 		TSIGDelete.Operation(),
 		TSIGList.Operation(),
-		ObjectApply.Operation(),
 		ObjectList.Operation(),
 		EnrolInvite.Operation(),
 		EnrolCancel.Operation(),

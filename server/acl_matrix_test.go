@@ -19,7 +19,6 @@ import (
 	"consul.internal/store"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
-	"consul.internal/test/notes"
 	"consul.internal/test/servertest"
 	"consul.internal/view"
 )
@@ -80,7 +79,7 @@ func newMatrix(t *testing.T) *matrix {
 	m.Server, m.st = servertest.OpenAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 		c.ACL = backend.ACL{Enabled: true, InitialManagement: servertest.Master}
 		d.Pools, d.Datacenters = noPools{}, servertest.NoDatacenters{}
-		c.Node, c.Kinds = "s1", notes.Kinds()
+		c.Node = "s1"
 		dir := view.NewDirectory()
 		dir.SetReady()
 		d.Feed = view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/generic"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/history"
@@ -116,8 +117,7 @@ func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
 	case history.Config:
 		return v.Has(authz.ConfigRead(c.ID, c.Name))
 	case history.Object:
-		k, err := s.genericKind(c.ID)
-		return err == nil && v.Authorizer.Allowed(k.Rights, "", k.ReadAccess())
+		return slices.Contains(generic.Kinds(), c.ID) && v.Authorizer.Allowed(acl.Operator, "", acl.Read)
 	case history.Drain:
 		return v.MayRead(acl.Operator, "")
 	case history.Query:

@@ -36,7 +36,6 @@ type Server struct {
 	overviews   overviewCache
 	authority   *authority.Authority
 	checkers    *checkscheduler.Scheduler
-	objectLock  backend.Lock  // held while a generic object is checked against the limits and written
 	previews    chan struct{} // limits the previews that run at once
 	oldAgentLog logx.Throttle
 }
@@ -61,7 +60,6 @@ func New(cfg backend.Config, deps Deps) *Server {
 	queryops.New(b)
 	historyops.New(b)
 	s.Enrolment = enrolops.New(b)
-	s.objectLock = backend.NewLock()
 	s.previews = make(chan struct{}, maxPreviews)
 	s.registerHandlers()
 	return s
@@ -125,7 +123,6 @@ func (s *Server) registerHandlers() {
 	backend.Handle(s.Backend, rpc.AutopilotSet, s.autopilotSet)
 	backend.Handle(s.Backend, rpc.AutopilotHealth, s.autopilotHealth)
 	backend.Handle(s.Backend, rpc.AutopilotState, s.autopilotState)
-	backend.Handle(s.Backend, rpc.ObjectApply, s.applyObject)
 	backend.Handle(s.Backend, rpc.ObjectList, s.listObjects)
 	handleExternal(s)
 	handleKeys(s)

@@ -6,15 +6,14 @@ import (
 	"consul.internal/store/fsm"
 )
 
-// ChangeObject writes or deletes an object of a generic kind. It returns false if the check-and-set condition failed. A deletion
-// skips the check that all servers support the kind, so the caller must delete only objects that exist.
-func (s *Store) ChangeObject(ctx context.Context, c *fsm.ChangeObject) (bool, error) {
+// ChangeObject writes or deletes an object of a generic kind. A deletion skips the check that all servers support the kind,
+// so the caller must delete only objects that exist.
+func (s *Store) ChangeObject(ctx context.Context, c *fsm.ChangeObject) error {
 	if len(c.Object.Value) > 0 {
 		if err := s.RequireLevel(c.Object.Level); err != nil {
-			return false, err
+			return err
 		}
 	}
-	result, _, err := s.applyAtLeast(ctx, c.Object.Level, fsm.TypeObject, c)
-	done, _ := result.(bool)
-	return done, err
+	_, _, err := s.applyAtLeast(ctx, c.Object.Level, fsm.TypeObject, c)
+	return err
 }

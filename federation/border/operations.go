@@ -71,7 +71,7 @@ func classOf(operation string) class {
 
 		// Only the primary performs these writes.
 	case rpc.ACLBootstrap.Name, rpc.ACLPolicySet.Name, rpc.ACLPolicyDelete.Name, rpc.ACLRoleSet.Name, rpc.ACLRoleDelete.Name,
-		rpc.ConfigApply.Name, rpc.IntentionApply.Name, rpc.ObjectApply.Name, rpc.EnrolReplaceRoot.Name, rpc.TSIGCreate.Name,
+		rpc.ConfigApply.Name, rpc.IntentionApply.Name, rpc.EnrolReplaceRoot.Name, rpc.TSIGCreate.Name,
 		rpc.TSIGDelete.Name,
 		rpc.ZoneApply.Name, rpc.ZoneDelete.Name, rpc.ZoneAccept.Name, rpc.ZoneDetach.Name, rpc.ZoneOvertake.Name,
 		rpc.ZoneNotify.Name, rpc.ZoneUpdate.Name, rpc.RevisionUndoRecords.Name:

@@ -48,7 +48,7 @@ func HashOf(secret []byte) string {
 // ID returns the invitation's public identifier, which is used in commands and logs.
 func (i *Invitation) ID() string { return i.Hash[:min(len(i.Hash), 12)] }
 
-// Validate implements generic.Value.
+// Validate returns an error if a field of the invitation is invalid.
 func (i *Invitation) Validate() error {
 	switch {
 	case i.Role != Client && i.Role != Server && !i.Role.FoundsSite():

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/generic"
 	"consul.internal/mesh/authority"
 	"consul.internal/model/configentry"
 )
@@ -23,8 +22,6 @@ type Config struct {
 	PrimaryDatacenter string
 	// ConfigEntries are created by the leader of the primary datacenter if they do not exist.
 	ConfigEntries []*configentry.Entry
-	// Kinds are the generic kinds of objects that the server stores.
-	Kinds []generic.Kind
 	// Branches returns the names of the branches. It is nil unless this server is enrolled.
 	Branches func() map[string]bool
 	// MeshOff makes the server reject all service mesh operations.

@@ -210,7 +210,7 @@ func put[V trust.Machine | trust.Stored | trust.Invitation](ctx context.Context,
 func (s *Ops) write(ctx context.Context, kind, name string, value []byte) error {
 	c := &fsm.ChangeObject{Object: generic.Object{Kind: kind, Level: capability.Continuity, Name: name, Value: value}}
 	return s.Write(ctx, func(ctx context.Context) (uint64, error) {
-		_, err := s.Store.ChangeObject(ctx, c)
+		err := s.Store.ChangeObject(ctx, c)
 		return 0, err
 	})
 }

@@ -36,7 +36,7 @@ type kind struct {
 // kinds returns all kinds, in the order in which commands show them.
 func (s *Replicator) kinds() []kind {
 	noACLs := !s.Config.ACL.Enabled
-	return append([]kind{
+	return []kind{
 		{
 			id: promotion.Token, name: "ACL tokens", pull: (*puller).pullTokens, off: noACLs || !s.replicatesTokens(),
 			stored:   func(st *state.State) objects { return tokenObjects(rows(st.ACLs(nil).Tokens())) },
@@ -64,7 +64,7 @@ func (s *Replicator) kinds() []kind {
 			stored:   func(st *state.State) objects { return keyObjects(rows(st.TSIGKeys(nil))) },
 			refersTo: promotion.Kinds{promotion.Zone},
 		},
-	}, s.genericKinds()...)
+	}
 }
 
 // rows drops the index from the results of a read.

@@ -372,7 +372,7 @@ func TestEveryTableIsSaved(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := f.do(func(tx *Txn) error {
-		tx.ChangeObject(generic.Object{Kind: "notes", Name: "n", Value: []byte("{}")}, nil)
+		tx.ChangeObject(generic.Object{Kind: "notes", Name: "n", Value: []byte("{}")})
 		tx.PutTSIGKey(&dnszone.TSIGKey{Name: "k.", Zone: "corp.example."})
 		tx.AddReceipt(&dnszone.Receipt{Message: []byte("m")})
 		return nil

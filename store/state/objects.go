@@ -42,31 +42,22 @@ func (s *State) Object(ws memdb.WatchSet, kind, name string) (uint64, *generic.O
 	return indexAt(tx, ws, keyObjects(kind), nil), o
 }
 
-// ChangeObject writes an object, or deletes it if its value is empty. If cas is non-nil, *cas must equal the stored ModifyIndex (0
-// for a missing object), or ChangeObject returns false.
-//
-// A replicated object keeps its indexes from the primary datacenter. A client may read the replica and then send a CAS write, which
-// the primary checks against its own indexes.
-func (t *Txn) ChangeObject(next generic.Object, cas *uint64) bool {
+// ChangeObject writes an object, or deletes it if its value is empty.
+func (t *Txn) ChangeObject(next generic.Object) {
 	key := joinKey(next.Kind, next.Name)
 	old, exists := get[*generic.Object](t, tableObjects, key)
 	if !exists {
 		old = &generic.Object{CreateIndex: t.index}
 	}
 	switch {
-	case cas != nil && *cas != old.ModifyIndex:
-		return false
-	case next.ModifyIndex != 0:
-		t.put(tableObjects, key, &next)
 	case slices.Equal(next.Value, old.Value):
-		return true
+		return
 	case len(next.Value) == 0:
 		t.remove(tableObjects, key, old)
 	default:
-		// In a promoted datacenter, the raft index may be lower than the ModifyIndex replicated from the former primary.
+		// The ModifyIndex must grow, whatever index the stored object has.
 		next.CreateIndex, next.ModifyIndex = old.CreateIndex, max(t.index, old.ModifyIndex+1)
 		t.put(tableObjects, key, &next)
 	}
 	t.raise(keyObjects(next.Kind))
-	return true
 }

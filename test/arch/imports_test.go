@@ -37,14 +37,13 @@ var (
 		{clientCommands, components, "commands use an agent only through the official client"},
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"test/aclmatrix", "test/conformance", "test/judge", "test/cluster", "test/memnet",
-			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest", "test/servertest", "test/notes",
+			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest", "test/servertest",
 			"test/stubs"}, "they serve tests"},
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{
 		"daemon":       {"cmd/consul", "test/judge"},
 		"test/rig":     {"test/cluster"},
-		"test/notes":   {"test/judge"},
 		"test/memnet":  {"test/judge"},
 		"test/harness": {"test/rig", "test/interop/lab", "test/summary", "test/stubs"},
 		"test/stubs":   {"test/servertest"},

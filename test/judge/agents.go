@@ -10,7 +10,6 @@ import (
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/test/judge/model"
-	"consul.internal/test/notes"
 	"go.uber.org/zap"
 )
 
@@ -115,7 +114,7 @@ func (w *world) open(m *machine, settings *configs.Settings, move *daemon.Move) 
 	m.host.Thaw()
 	var agent *Agent
 	opts := daemon.Options{
-		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(), Move: move, TestKinds: notes.Kinds(),
+		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(), Move: move,
 		Clock: func(time.Time) time.Duration { return time.Duration(m.slept.Load()) },
 		Reload: func(context.Context) error {
 			next, err := w.load(m)

@@ -10,7 +10,6 @@ import (
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/test/judge/model"
-	"consul.internal/test/notes"
 )
 
 // This file runs the machines beside those of the layout: extra machines, former servers and rehearsals. No fault picks them, and
@@ -51,7 +50,7 @@ func (w *world) startAside(m *machine) error {
 		return fmt.Errorf("the configuration of %s is refused: %w", m, err)
 	}
 	opts := daemon.Options{
-		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(), TestKinds: notes.Kinds(),
+		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(),
 		Clock: func(time.Time) time.Duration { return 0 },
 	}
 	agent, err := w.opts.Start(w.t.Context(), settings, opts)

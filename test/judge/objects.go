@@ -3,7 +3,6 @@ package judge
 import (
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"consul.internal/model/dnszone"
 	"consul.internal/store/state"
-	"consul.internal/test/notes"
 	"github.com/miekg/dns"
 )
 
@@ -238,24 +236,6 @@ func objectKinds() []*objectKind {
 					found(dnszone.Display(k.Name), stored{value: strings.TrimSuffix(strings.Join(k.Names, ""), "."+ledgerZone)})
 				}
 			},
-		},
-		genericKind("note", "test-notes", global),
-		genericKind("secret", "test-secrets", local),
-	}
-}
-
-// genericKind returns the entry for one of notes.Kinds. All generic kinds share the code that these test.
-func genericKind(name, kind string, s scope) *objectKind {
-	return &objectKind{
-		name: name, scope: s, part: kind, objects: 4,
-		call: func(x write) call { return x.putOrRemove(mayOperate, "/v1/"+kind+"/"+x.name, object{"Text": x.value}) },
-		read: func(s *state.State, found func(string, stored)) {
-			_, all := s.Objects(nil, kind)
-			for _, o := range all {
-				var note notes.Note
-				_ = json.Unmarshal(o.Value, &note) // the ledger reports an empty value as a lost write
-				found(o.Name, stored{value: note.Text})
-			}
 		},
 	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
-	"consul.internal/test/notes"
 )
 
 // This file has "consul snapshot restore -only" (docs/guides/backup.md). The command handles signals, which fake time does not
@@ -81,7 +80,7 @@ func (p partialRestore) run(ctx context.Context, t agentTransport, backup []byte
 	if r.Present, err = clustercopy.ReadArchive(bytes.NewReader(present), allKeys); err != nil {
 		return err
 	}
-	kinds := append(clustercopy.RestoreKinds(), clustercopy.GenericKinds(notes.Kinds())...)
+	kinds := clustercopy.RestoreKinds()
 	plan, err := r.Compare(ctx, kinds[slices.IndexFunc(kinds, func(k clustercopy.Kind) bool { return k.Name == p.only })])
 	if err != nil {
 		return err

@@ -58,7 +58,8 @@ func (a *Archive) lacks(kind string) bool {
 	stored := map[string]promotion.Kind{
 		"policies": promotion.Policy, "roles": promotion.Role, "config-entries": promotion.ConfigEntry, zonesKind: promotion.Zone,
 	}
-	return a.missing.Has(cmp.Or(stored[kind], promotion.Kind(kind))) // generic kinds need no name mapping
+	id, replicated := stored[kind]
+	return replicated && a.missing.Has(id)
 }
 
 func (a *Archive) add(rec snapfile.Record, wanted func(string) bool) error {
@@ -85,8 +86,6 @@ func (a *Archive) add(rec snapfile.Record, wanted func(string) bool) error {
 		return a.addZonePart(rec)
 	case "nodes", "services", "checks":
 		return a.addCatalogRow(rec)
-	case "objects":
-		return a.addObject(rec)
 	case "acl-policies":
 		return addRow(a, "policies", rec, func(p *acl.Policy, e *entry) {
 			if !acl.IsBuiltin(p.ID) {

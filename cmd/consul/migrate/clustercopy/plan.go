@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	"consul.internal/generic"
 	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/dnszone"
 )
@@ -41,8 +40,7 @@ type Kind struct {
 
 // Kinds returns all kinds in dependency order: each depends only on earlier ones.
 func Kinds() []Kind {
-	own := []Kind{policies(), roles(), authMethods(), bindingRules(), tokens(), configEntries(), queries(), externalNodes(), keys()}
-	return append(own, GenericKinds(generic.Kinds())...)
+	return []Kind{policies(), roles(), authMethods(), bindingRules(), tokens(), configEntries(), queries(), externalNodes(), keys()}
 }
 
 // entry is one item read from a cluster, such as a policy, a service or a key.

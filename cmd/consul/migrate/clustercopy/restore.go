@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"consul.internal/acl"
-	"consul.internal/generic"
 	"consul.internal/internal/client/consulhttp"
 )
 
@@ -27,7 +26,7 @@ type Restore struct {
 
 // RestoreKinds returns the kinds that a Restore can bring back, in dependency order.
 func RestoreKinds() []Kind {
-	return append([]Kind{
+	return []Kind{
 		byID("policies", "/v1/acl/policy"), byID("roles", "/v1/acl/role"), createdApart("auth-methods", "/v1/acl/auth-method"),
 		byID("binding-rules", "/v1/acl/binding-rule"), createdApart("tokens", "/v1/acl/token"),
 		{
@@ -40,7 +39,7 @@ func RestoreKinds() []Kind {
 		{Name: externalKind, put: putExternal, remove: externalNodes().remove},
 		{Name: zonesKind, ordered: true, put: restoreZone, remove: pruneZone},
 		{Name: "keys", put: restoreKey, putMany: restoreKeys, remove: pruneKey},
-	}, GenericKinds(generic.Kinds())...)
+	}
 }
 
 // byID returns a Kind that writes each entry to path/ID, whether or not the entry exists. The Kind is ordered, so that a write that
