@@ -76,11 +76,11 @@ func (d *Check) Validate() error {
 
 func (d *Check) validateKind() error {
 	kind := d.Kind()
-	interval := kind != "" && kind != TTLCheck && kind != AliasCheck
+	needsInterval := kind != "" && kind != TTLCheck && kind != AliasCheck
 	switch {
 	case d.Interval > 0 && d.TTL > 0:
 		return fault.Newf(fault.Invalid, "Interval and TTL cannot both be specified")
-	case interval && d.Interval <= 0:
+	case needsInterval && d.Interval <= 0:
 		return fault.Newf(fault.Invalid, "Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks")
 	case kind == AliasCheck && d.Interval > 0:
 		return fault.Newf(fault.Invalid, "Interval cannot be set for Alias checks")
@@ -143,7 +143,10 @@ func validateURL(text string) error {
 	if (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return fault.Newf(fault.Invalid, "HTTP must be a URL such as http://127.0.0.1:8080/health, not %q", shown)
 	}
-	if n, err := strconv.Atoi(u.Port()); u.Port() != "" && (err != nil || n < 1 || n > 65535) {
+	if u.Port() == "" {
+		return nil
+	}
+	if n, err := strconv.Atoi(u.Port()); err != nil || n < 1 || n > 65535 {
 		return fault.Newf(fault.Invalid, "HTTP: the port of %q must be between 1 and 65535", shown)
 	}
 	return nil
@@ -189,11 +192,18 @@ func (d *Check) validateTarget() error {
 func validContainer(id string) bool {
 	for i := range len(id) {
 		c := id[i]
-		if !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || (i > 0 && strings.IndexByte("_.-", c) >= 0)) {
+		separator := i > 0 && strings.IndexByte("_.-", c) >= 0
+		if !isAlphanumeric(c) && !separator {
 			return false
 		}
 	}
 	return true
+}
+
+// isAlphanumeric reports whether c is an ASCII letter or digit.
+func isAlphanumeric(c byte) bool {
+	letter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+	return letter || ('0' <= c && c <= '9')
 }
 
 func validHeader(header map[string][]string) error {
@@ -216,7 +226,9 @@ func hostPort(field, addr string) error {
 		return fault.Newf(fault.Invalid, "%s must be HOST:PORT, not %q", field, addr)
 	}
 	// Ports may be names, such as localhost:https.
-	if n, err := strconv.ParseInt(port, 10, 64); (err == nil && (n < 1 || n > 65535)) || errors.Is(err, strconv.ErrRange) {
+	n, err := strconv.ParseInt(port, 10, 64)
+	numeric := err == nil || errors.Is(err, strconv.ErrRange)
+	if numeric && (n < 1 || n > 65535) {
 		return fault.Newf(fault.Invalid, "%s: the port of %q must be between 1 and 65535", field, addr)
 	}
 	return nil
@@ -244,7 +256,7 @@ func validUnit(name string) bool {
 	}
 	for i := range len(name) {
 		c := name[i]
-		if !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || strings.IndexByte(":-_.\\@", c) >= 0) {
+		if !isAlphanumeric(c) && strings.IndexByte(":-_.\\@", c) < 0 {
 			return false
 		}
 	}
