@@ -114,7 +114,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 		c.client.packaged = secret
 	}
 	c.hidden = &hiddenResults{RoundTripper: cfg.HttpClient.Transport, own: own}
-	cfg.HttpClient.Transport = c.hidden
+	cfg.HttpClient.Transport = ParameterTransport{c.hidden}
 	c.idle = append(c.idle, cfg.Transport)
 	return client, nil
 }

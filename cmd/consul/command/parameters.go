@@ -1,32 +1,30 @@
 package command
 
 import (
+	"context"
 	"maps"
 	"net/http"
 	"net/url"
-
-	"github.com/hashicorp/consul/api"
 )
 
-// OpenAdding returns a client that adds parameters to each request, which the official client cannot do by itself.
-func (c *Command) OpenAdding(parameters url.Values) (*api.Client, error) {
-	cfg := api.DefaultConfig()
-	client, err := c.OpenWith(cfg)
-	if err == nil {
-		cfg.HttpClient.Transport = withParameters{cfg.HttpClient.Transport, parameters}
+type parametersKey struct{}
+
+// WithParameters returns a context that adds query parameters to the requests of a client from Command.Open. The official client
+// has no option for arbitrary parameters.
+func WithParameters(ctx context.Context, parameters url.Values) context.Context {
+	return context.WithValue(ctx, parametersKey{}, parameters)
+}
+
+// ParameterTransport adds the parameters of WithParameters to the URL of each request.
+type ParameterTransport struct{ http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t ParameterTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if parameters, _ := r.Context().Value(parametersKey{}).(url.Values); len(parameters) > 0 {
+		r = r.Clone(r.Context())
+		q := r.URL.Query()
+		maps.Copy(q, parameters)
+		r.URL.RawQuery = q.Encode()
 	}
-	return client, err
-}
-
-type withParameters struct {
-	next       http.RoundTripper
-	parameters url.Values
-}
-
-func (t withParameters) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	q := r.URL.Query()
-	maps.Copy(q, t.parameters)
-	r.URL.RawQuery = q.Encode()
-	return t.next.RoundTrip(r)
+	return t.RoundTripper.RoundTrip(r)
 }

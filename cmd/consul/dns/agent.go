@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -32,12 +31,10 @@ func withAgent(c *command.Command, doing string, least, most int, do func(agent,
 		if most >= 0 && len(args) > most {
 			return c.UsageError(fmt.Sprintf("Too many arguments (expected %d, got %d)", most, len(args)))
 		}
-		cfg := api.DefaultConfig()
-		client, err := c.OpenWith(cfg)
+		client, err := c.Open()
 		if err != nil {
 			return err
 		}
-		cfg.HttpClient.Transport = withParameters{cfg.HttpClient.Transport}
 		err = do(agent{c, client.Raw()}, args)
 		switch {
 		case err == nil:
@@ -54,22 +51,8 @@ func withAgent(c *command.Command, doing string, least, most int, do func(agent,
 // user does not confirm.
 var errDeclined = command.Exit(1)
 
-// withParameters is a transport that adds query parameters from a request's context to its URL. The official client does not
-// support arbitrary parameters.
-type withParameters struct{ http.RoundTripper }
-
-type parametersKey struct{}
-
-func (t withParameters) RoundTrip(r *http.Request) (*http.Response, error) {
-	if q, _ := r.Context().Value(parametersKey{}).(url.Values); len(q) > 0 {
-		r = r.Clone(r.Context())
-		r.URL.RawQuery = strings.TrimPrefix(r.URL.RawQuery+"&"+q.Encode(), "&")
-	}
-	return t.RoundTripper.RoundTrip(r)
-}
-
 func contextWith(q url.Values) context.Context {
-	return context.WithValue(context.Background(), parametersKey{}, q)
+	return command.WithParameters(context.Background(), q)
 }
 
 func (a agent) get(path string, q url.Values, out any) error {

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"context"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -40,12 +41,13 @@ A token sees the changes of what it may read, and needs acl:read to see who made
 }
 
 func list(c *command.Command, parameters url.Values, asJSON bool) error {
-	client, err := c.OpenAdding(parameters)
+	client, err := c.Open()
 	if err != nil {
 		return err
 	}
 	var all []history.Entry
-	if _, err := client.Raw().Query("/v1/history", &all, c.Query()); command.HTTPStatus(err) == http.StatusNotFound {
+	opts := c.Query().WithContext(command.WithParameters(context.Background(), parameters))
+	if _, err := client.Raw().Query("/v1/history", &all, opts); command.HTTPStatus(err) == http.StatusNotFound {
 		return command.Failure("Error reading the history: the agent or a server runs a release before 0.4.0; upgrade it first")
 	} else if err != nil {
 		return command.AdviseNoLeader(command.Failure("Error reading the history: %s", err))

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"context"
 	"net/url"
 	"strconv"
 
@@ -87,12 +88,19 @@ func undoOne(c *command.Command, text string, o undoOptions) error {
 	return err
 }
 
+// writeOptions returns the options for a write to datacenter dc with additional query parameters.
+func writeOptions(dc string, parameters url.Values) *api.WriteOptions {
+	opts := &api.WriteOptions{Datacenter: dc}
+	return opts.WithContext(command.WithParameters(context.Background(), parameters))
+}
+
 func undo(c *command.Command, dc string, id history.ID, dryRun bool) (effect history.Comparison, err error) {
-	client, err := c.OpenAdding(url.Values{"dry-run": {strconv.FormatBool(dryRun)}})
+	client, err := c.Open()
 	if err != nil {
 		return effect, err
 	}
-	if _, err := client.Raw().Write("/v1/undo/"+id.String(), nil, &effect, &api.WriteOptions{Datacenter: dc}); err != nil {
+	opts := writeOptions(dc, url.Values{"dry-run": {strconv.FormatBool(dryRun)}})
+	if _, err := client.Raw().Write("/v1/undo/"+id.String(), nil, &effect, opts); err != nil {
 		return effect, command.Failure("Error undoing change %s: %s", id, err)
 	}
 	return effect, nil

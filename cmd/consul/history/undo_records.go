@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
@@ -107,11 +105,11 @@ func undoRecords(c *command.Command, s *selection, o undoOptions) error {
 
 func requestUndo(c *command.Command, dc, zone string, parameters url.Values, dryRun bool) (effect history.ZoneUndo, err error) {
 	parameters.Set("dry-run", strconv.FormatBool(dryRun))
-	client, err := c.OpenAdding(parameters)
+	client, err := c.Open()
 	if err != nil {
 		return effect, err
 	}
-	_, err = client.Raw().Write("/v1/undo/zone/"+zone, nil, &effect, &api.WriteOptions{Datacenter: dc})
+	_, err = client.Raw().Write("/v1/undo/zone/"+zone, nil, &effect, writeOptions(dc, parameters))
 	switch {
 	case err == nil:
 		return effect, nil

@@ -1,6 +1,7 @@
 package intention
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 	"strings"
@@ -18,12 +19,13 @@ type share struct {
 
 // sharesOf asks the agent which fraction of a service's connections each instance receives.
 func sharesOf(c *command.Command, service string) (shares []share, err error) {
-	client, err := c.OpenAdding(url.Values{"steered": {""}})
+	client, err := c.Open()
 	if err != nil {
 		c.Report(err) // the explanation goes on without the shares
 		return nil, nil
 	}
-	_, err = client.Raw().Query("/v1/health/connect/"+service, &shares, c.Query())
+	ctx := command.WithParameters(context.Background(), url.Values{"steered": {""}})
+	_, err = client.Raw().Query("/v1/health/connect/"+service, &shares, c.Query().WithContext(ctx))
 	return shares, err
 }
 

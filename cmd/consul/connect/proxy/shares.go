@@ -3,7 +3,7 @@ package proxy
 import (
 	"cmp"
 	"context"
-	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -17,22 +17,6 @@ import (
 // for the connection's other lookups.
 const sharesWait = time.Second
 
-// steering is an HTTP transport that adds the ?steered parameter, for which the API client has no option. A request opts in through
-// the context key of the same name.
-type steering struct{ http.RoundTripper }
-
-type steered struct{}
-
-func (s steering) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.Context().Value(steered{}) != nil {
-		r = r.Clone(r.Context())
-		params := r.URL.Query()
-		params.Set("steered", "")
-		r.URL.RawQuery = params.Encode()
-	}
-	return s.RoundTripper.RoundTrip(r)
-}
-
 // shares returns the traffic share of each instance of a service; it implements proxy.Deps.Shares. It returns nil if the agent
 // answers with an error or does not support ?steered. The proxy then falls back to the result of Endpoints.
 func (s *source) shares(ctx context.Context, datacenter, service string) []steer.Share {
@@ -44,7 +28,7 @@ func (s *source) shares(ctx context.Context, datacenter, service string) []steer
 			catalog.Instance
 			Share float64
 		}
-		q = q.WithContext(context.WithValue(q.Context(), steered{}, true))
+		q = q.WithContext(command.WithParameters(q.Context(), url.Values{"steered": {""}}))
 		q.Datacenter = datacenter
 		meta, err := s.client.Raw().Query("/v1/health/connect/"+service, &entries, q)
 		var out []steer.Share

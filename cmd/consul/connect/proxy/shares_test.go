@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/cmd/consul/command"
 )
 
 func TestSharesComeFromTheAgent(t *testing.T) {
@@ -24,7 +26,8 @@ func TestSharesComeFromTheAgent(t *testing.T) {
 		}
 	}))
 	t.Cleanup(agent.Close)
-	client, err := api.NewClient(&api.Config{Address: agent.URL, HttpClient: &http.Client{Transport: steering{agent.Client().Transport}}})
+	transport := command.ParameterTransport{RoundTripper: agent.Client().Transport}
+	client, err := api.NewClient(&api.Config{Address: agent.URL, HttpClient: &http.Client{Transport: transport}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -63,7 +63,6 @@ the sidecar of a service with connect.unit or connect.user.
 		if err != nil {
 			return err
 		}
-		cfg.HttpClient.Transport = steering{cfg.HttpClient.Transport}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		context.AfterFunc(ctx, stop) // a second signal ends the process at once
