@@ -176,23 +176,15 @@ func (p *checker) contents(r *resolver) (texts []string) {
 	return texts
 }
 
-// otherServers returns the DNS servers in systemd-resolved's configuration, excluding Consul agents. Each DNS= line adds to the
-// list, and an empty DNS= line clears it. If the agent's port is not 53, every server on that port is assumed to be an agent.
+// otherServers returns the DNS servers in systemd-resolved's configuration, excluding Consul agents. If the agent's port is not 53,
+// every server on that port is assumed to be an agent.
 func otherServers(files []string, agent netip.AddrPort) (others []string) {
-	for line := range strings.SplitSeq(strings.Join(files, "\n"), "\n") {
-		key, value, _ := strings.Cut(line, "=")
-		if strings.TrimSpace(key) != "DNS" {
-			continue
-		}
-		if strings.TrimSpace(value) == "" {
-			others = nil
-		}
-		for _, text := range strings.Fields(value) {
-			text, _, _ = strings.Cut(text, "#")
-			at, err := upstream.ParseAddr(text, dnsPort)
-			if err == nil && at != agent && (at.Port() != agent.Port() || at.Port() == dnsPort) {
-				others = append(others, text)
-			}
+	for _, server := range machineresolver.GlobalServers(files) {
+		text, _, _ := strings.Cut(server, "#")
+		at, err := upstream.ParseAddr(text, dnsPort)
+		isAgent := at == agent || (at.Port() == agent.Port() && at.Port() != dnsPort)
+		if err == nil && !isAgent {
+			others = append(others, text)
 		}
 	}
 	return others
@@ -204,12 +196,8 @@ func (p *checker) nameservers() (out []netip.Addr) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		p.advise("dns", "ls -l /etc/resolv.conf", "cannot read /etc/resolv.conf: %v", err)
 	}
-	for line := range strings.SplitSeq(string(text), "\n") {
-		if f := strings.Fields(line); len(f) > 1 && f[0] == "nameserver" {
-			if a, err := netip.ParseAddr(f[1]); err == nil {
-				out = append(out, a)
-			}
-		}
+	for _, server := range machineresolver.Nameservers(string(text)) {
+		out = append(out, netip.MustParseAddr(server)) // Nameservers has validated it
 	}
 	return out
 }

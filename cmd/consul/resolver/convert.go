@@ -128,18 +128,9 @@ func (m *Machine) configuredServers() []string {
 			}
 		}
 	}
-	servers := []string{}
+	var texts []string
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		for line := range strings.Lines(m.read(byName[name])) {
-			key, value, _ := strings.Cut(line, "=")
-			if strings.TrimSpace(key) != "DNS" {
-				continue
-			}
-			if strings.TrimSpace(value) == "" {
-				servers = servers[:0]
-			}
-			servers = append(servers, strings.Fields(value)...)
-		}
+		texts = append(texts, m.read(byName[name]))
 	}
-	return servers
+	return GlobalServers(texts)
 }

@@ -36,18 +36,19 @@ func values(text, keyword string) (all []string) {
 	return all
 }
 
-func nameservers(text string) []string {
+// Nameservers returns the valid addresses of the name servers in the text of a resolv.conf.
+func Nameservers(text string) []string {
 	return slices.DeleteFunc(values(text, "nameserver"), func(s string) bool {
 		_, err := netip.ParseAddr(s)
 		return err != nil
 	})
 }
 
-func agentIsFirst(text string) bool { return slices.Index(nameservers(text), loopback) == 0 }
+func agentIsFirst(text string) bool { return slices.Index(Nameservers(text), loopback) == 0 }
 
 // usesResolved reports whether the machine's programs ask the stub of systemd-resolved.
 func (m *Machine) usesResolved() bool {
-	return slices.Contains(nameservers(m.read(resolvConf)), stubAddr)
+	return slices.Contains(Nameservers(m.read(resolvConf)), stubAddr)
 }
 
 // refusePlain returns the reason why the agent cannot be the first name server in resolv.conf, or nil.
@@ -99,7 +100,7 @@ func (m *Machine) owner(text string) (program, remedy string) {
 
 // recursorsIn returns the name servers in the text of a resolv.conf that the agent can use as recursors.
 func recursorsIn(text string) (all []upstream.Address) {
-	for _, server := range nameservers(text) {
+	for _, server := range Nameservers(text) {
 		if a, ok := recursorFor(server, "no"); ok {
 			all = append(all, a)
 		}
@@ -111,7 +112,7 @@ func recursorsIn(text string) (all []upstream.Address) {
 // s is nil if the agent's configuration is invalid.
 func withoutAgent(text string, s *configs.Settings) string {
 	text = strings.ReplaceAll(text, ownLines, "")
-	if s != nil && len(nameservers(text)) == 0 {
+	if s != nil && len(Nameservers(text)) == 0 {
 		var lines string
 		for _, a := range s.DNS.Recursion.Upstreams {
 			if a.Transport == upstream.Plain && a.Addr.Port() == upstream.PlainPort {

@@ -71,6 +71,23 @@ func (m *Machine) domains(ctx context.Context) (own, others []string, _ error) {
 	return own, others, err
 }
 
+// GlobalServers returns the name servers that the texts of systemd-resolved's configuration files set, in the order given. Each
+// DNS= line adds to the list, and an empty one clears it. The result is not nil.
+func GlobalServers(texts []string) []string {
+	servers := []string{}
+	for line := range strings.Lines(strings.Join(texts, "\n")) {
+		key, value, _ := strings.Cut(line, "=")
+		if strings.TrimSpace(key) != "DNS" {
+			continue
+		}
+		if strings.TrimSpace(value) == "" {
+			servers = servers[:0]
+		}
+		servers = append(servers, strings.Fields(value)...)
+	}
+	return servers
+}
+
 // resolvedServers describes the name servers that systemd-resolved queries for external names.
 type resolvedServers struct {
 	all    []string // as resolvectl prints them

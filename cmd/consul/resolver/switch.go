@@ -96,7 +96,7 @@ func (m *Machine) On(ctx context.Context) error {
 	for _, f := range append(m.checkZones(ctx), m.checkLeftovers()...) {
 		m.say("Warning: %s: %s.", f.Text, f.Remedy)
 	}
-	if servers := nameservers(m.read(resolvConf)); len(servers) > maxNameservers && !m.usesResolved() {
+	if servers := Nameservers(m.read(resolvConf)); len(servers) > maxNameservers && !m.usesResolved() {
 		m.say("Warning: programs use only %d name servers, so they do not ask %s while the agent is stopped.", maxNameservers, servers[maxNameservers])
 	}
 	return nil

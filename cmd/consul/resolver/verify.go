@@ -50,7 +50,7 @@ func askOutside(ctx context.Context, servers []string) outcome {
 // It returns the outcome that the machine's programs get now, and the outcome that they get while the agent is stopped.
 func (m *Machine) lookUpOutside(ctx context.Context) (o outcomes) {
 	text := m.read(resolvConf)
-	servers := nameservers(text)
+	servers := Nameservers(text)
 	servers = servers[:min(len(servers), maxNameservers)]
 	o.now = m.outside(ctx, servers)
 	if o.withoutAgent = o.now; agentIsFirst(text) {
