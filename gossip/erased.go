@@ -115,7 +115,7 @@ func (p *Pool) holdReaped(e Event) bool {
 	if _, live := p.live.where(name); !live {
 		return false
 	}
-	return p.run(func() {
+	return p.tasks.Go(func() {
 		if p.pingLive(name) && p.restore(name) {
 			return
 		}

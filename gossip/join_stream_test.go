@@ -14,7 +14,7 @@ func TestJoinAfterFrozenMember(t *testing.T) {
 		pools := l.cluster(2)
 		l.net.Host(ip(0)).Freeze()
 		p := l.open(l.config(2))
-		p.run(func() {
+		p.tasks.Go(func() {
 			for _, host := range []string{ip(0), ip(1)} {
 				_, _ = p.Join(t.Context(), []string{host + ":8301"}, true)
 			}

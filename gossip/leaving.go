@@ -54,7 +54,7 @@ func (p *Pool) checkLeaving(before map[string]int) map[string]int {
 		}
 		p.sendLeave(fromSerf(m))
 		if checks%reviveChecks == 0 {
-			p.run(func() { p.revive(m.Name) })
+			p.tasks.Go(func() { p.revive(m.Name) })
 		}
 	}
 	return now

@@ -40,7 +40,7 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 		err error
 	}
 	done := make(chan result, 1)
-	if !p.run(func() {
+	if !p.tasks.Go(func() {
 		n, err := p.joinQuickestFirst(there, ignoreOld)
 		if n == 0 && errors.Is(joinError(err), fault.Denied) && p.adoptConfiguredKey(ctx, there) {
 			n, err = p.serfJoin(there, ignoreOld)
@@ -192,7 +192,7 @@ func (p *Pool) Leave(ctx context.Context) error {
 	done := make(chan error, 1)
 	p.leaving.Add(1)
 	p.left.Store(true)
-	p.wg.Go(func() {
+	p.tasks.Go(func() {
 		defer p.leaving.Done()
 		p.filter.pace.messagePending()
 		done <- p.announceLeave()
@@ -230,7 +230,7 @@ func (p *Pool) ForceLeave(name string, prune bool) error {
 	remove := p.serf.RemoveFailedNode
 	switch {
 	case prune && m.Status == StatusAlive && p.answers(m): // a running member cannot refute a prune, so postpone it
-		p.run(func() { p.pruneIfStopped(name) })
+		p.tasks.Go(func() { p.pruneIfStopped(name) })
 		return nil
 	case prune:
 		remove = p.serf.RemoveFailedNodePrune

@@ -16,6 +16,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/notify"
+	"consul.internal/internal/tasks"
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 	"go.uber.org/zap"
@@ -73,8 +74,8 @@ type Pool struct {
 
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
-	wg      sync.WaitGroup
-	mu      sync.Mutex // guards closed together with wg.Add
+	tasks   tasks.Group
+	mu      sync.Mutex // guards closed together with leaving.Add
 	closed  bool
 	opened  bool
 	leaving sync.WaitGroup
@@ -121,7 +122,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	p.filter.receivesReports, p.filter.admit, p.filter.displaces = deps.ReceivesReports, deps.Admit, deps.Displaces
 	p.prober = newProber(cfg, p.filter, deps)
 	p.prober.receivesReports = deps.ReceivesReports != nil && deps.ReceivesReports(cfg.Tags)
-	p.prober.run = p.run
+	p.prober.run = p.tasks.Go
 	return p, nil
 }
 
@@ -189,12 +190,12 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	}
 	p.transport.ping = p.prober.ping
 	p.transport.start()
-	p.run(p.handleEvents)
-	p.run(p.serveRequests)
-	p.run(p.watchLeaving)
-	p.run(p.defendAddress)
-	p.run(p.keepFailed)
-	p.run(func() { p.queue.deliver(p.ctx) })
+	p.tasks.Go(p.handleEvents)
+	p.tasks.Go(p.serveRequests)
+	p.tasks.Go(p.watchLeaving)
+	p.tasks.Go(p.defendAddress)
+	p.tasks.Go(p.keepFailed)
+	p.tasks.Go(func() { p.queue.deliver(p.ctx) })
 	return nil
 }
 
@@ -259,17 +260,6 @@ func (p *Pool) tagsWithStart(known int64) map[string]string {
 	return tags
 }
 
-// run starts a goroutine that Close waits for. It returns false if the pool is closed.
-func (p *Pool) run(f func()) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
-		return false
-	}
-	p.wg.Go(f)
-	return true
-}
-
 // handleEvents handles serf's events and runs the periodic tasks.
 func (p *Pool) handleEvents() {
 	announced := map[string]Status{}
@@ -328,7 +318,7 @@ func (p *Pool) announce(announced map[string]Status, e Event) {
 		p.filter.setStatus(e.Member)
 	}
 	if e.Kind == Joined && e.Member.Status == StatusLeaving { // serf has applied a stale leave from before the join
-		p.run(func() { p.sendLeave(e.Member) })
+		p.tasks.Go(func() { p.sendLeave(e.Member) })
 		notify.Signal(p.leaves)
 	}
 	if e.Kind != User && e.Member.Name != p.cfg.Name {
@@ -407,7 +397,7 @@ func (p *Pool) ExchangeWithOthers(except map[netip.AddrPort]bool) {
 	})
 	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
 	for _, m := range peers[:min(len(peers), exchangePeers)] {
-		p.run(func() { p.exchangeWith(m.AddrPort()) })
+		p.tasks.Go(func() { p.exchangeWith(m.AddrPort()) })
 	}
 }
 
@@ -434,9 +424,10 @@ func (p *Pool) Close() error {
 	p.mu.Lock()
 	already := p.closed
 	p.closed = true
+	p.tasks.Stop()
 	p.mu.Unlock()
 	if already || p.ctx == nil {
-		p.wg.Wait()
+		p.tasks.Wait()
 		return nil
 	}
 	p.leaving.Wait() // serf does not support a shutdown during Leave
@@ -454,7 +445,7 @@ func (p *Pool) Close() error {
 		errs = append(errs, p.transport.Shutdown())
 	}
 	p.cancel(errClosed)
-	p.wg.Wait()
+	p.tasks.Wait()
 	return errors.Join(append(errs, p.keys.save())...)
 }
 

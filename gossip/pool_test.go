@@ -184,7 +184,7 @@ func status(p *Pool, name string) Status {
 func collect(p *Pool) func() []Event {
 	var mu sync.Mutex
 	var all []Event
-	p.run(func() {
+	p.tasks.Go(func() {
 		for {
 			select {
 			case e := <-p.Events():
@@ -423,7 +423,7 @@ func TestMoveBesideFrozenMember(t *testing.T) {
 		cfg := l.config(2)
 		cfg.Bind = netip.MustParseAddrPort("10.9.9.9:8301")
 		p := l.open(cfg)
-		p.run(func() { _, _ = p.serfJoin([]string{ip(0) + ":8301", ip(1) + ":8301"}, true) })
+		p.tasks.Go(func() { _, _ = p.serfJoin([]string{ip(0) + ":8301", ip(1) + ":8301"}, true) })
 		l.await(time.Second, "the member knows the new address", func() bool {
 			m, _ := pools[0].Member("n2")
 			return m.AddrPort() == cfg.Bind
@@ -441,7 +441,7 @@ func TestJoinBesideFrozenMembers(t *testing.T) {
 		l.net.Host(ip(0)).Freeze()
 		l.net.Host(ip(1)).Freeze()
 		p := l.open(l.config(3))
-		p.run(func() { _, _ = p.Join(t.Context(), []string{ip(0) + ":8301", ip(1) + ":8301", ip(2) + ":8301"}, true) })
+		p.tasks.Go(func() { _, _ = p.Join(t.Context(), []string{ip(0) + ":8301", ip(1) + ":8301", ip(2) + ":8301"}, true) })
 		l.await(time.Second, "the running member knows the new one", func() bool {
 			_, known := pools[2].Member("n3")
 			return known

@@ -95,7 +95,7 @@ type leads struct {
 
 func (p *Pool) lead() *leads {
 	found := &leads{silent: map[string]time.Time{}}
-	p.run(func() {
+	p.tasks.Go(func() {
 		looking := map[string]bool{}
 		for {
 			select {
@@ -103,7 +103,7 @@ func (p *Pool) lead() *leads {
 				found.mu.Lock()
 				if !looking[name] {
 					looking[name] = true
-					p.run(func() {
+					p.tasks.Go(func() {
 						silent := p.Unresponsive(p.ctx, name)
 						found.mu.Lock()
 						defer found.mu.Unlock()

@@ -79,6 +79,6 @@ func (p *Pool) YieldToTwin() (twin netip.AddrPort, ok bool) {
 	}
 	p.left.Store(true)
 	// The twin takes the name back when it hears of this node's last claim.
-	p.run(func() { p.exchangeWith(twin) })
+	p.tasks.Go(func() { p.exchangeWith(twin) })
 	return twin, true
 }

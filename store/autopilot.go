@@ -269,7 +269,7 @@ func (p *delegate) FetchServerStats(ctx context.Context,
 }
 
 func (p *delegate) RemoveFailedServer(sv *autopilot.Server) {
-	p.s.tasks.run(func() {
+	p.s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(p.s.ctx, enqueueTimeout)
 		defer cancel()
 		if err := p.s.Members().RemoveServer(ctx, string(sv.ID)); err != nil {

@@ -197,7 +197,7 @@ func (f *Bootstrapper) handleVote(call raft.RPC, hand func(raft.RPC)) {
 	if c, ok := call.Command.(raft.WithRPCHeader); ok {
 		candidate = string(c.GetRPCHeader().ID)
 	}
-	ok := n != nil && f.s.tasks.run(func() {
+	ok := n != nil && f.s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), roundTimeout)
 		defer cancel()
 		if err := f.acquire(ctx); err != nil {

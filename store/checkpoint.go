@@ -16,7 +16,7 @@ func (s *Store) Comparer() *checkpoint.Comparer { return s.comparer }
 
 func newComparer(s *Store) *checkpoint.Comparer {
 	c := checkpoint.New(checkpoint.Deps{
-		Self: s.cfg.NodeID, Logger: s.logger, Context: s.ctx, Run: s.tasks.run, Sum: s.fsm.Sum,
+		Self: s.cfg.NodeID, Logger: s.logger, Context: s.ctx, Run: s.tasks.Go, Sum: s.fsm.Sum,
 		Propose: func(ctx context.Context, c fsm.Checkpoint) (uint64, error) {
 			_, index, err := s.apply(ctx, fsm.TypeCheckpoint, c)
 			return index, err

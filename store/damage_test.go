@@ -322,7 +322,7 @@ func TestDamageWhileRunning(t *testing.T) {
 	if _, err := f.WriteAt([]byte{content[where+9] ^ 4}, int64(where+9)); err != nil {
 		t.Fatal(err)
 	}
-	s.tasks.run(func() { _ = s.disk.log.GetLog(at, &raft.Log{}) })
+	s.tasks.Go(func() { _ = s.disk.log.GetLog(at, &raft.Log{}) })
 	select {
 	case err := <-s.Failed():
 		if !disklog.IsDamage(err) || !strings.Contains(err.Error(), fmt.Sprintf("log entry %d", at)) || !strings.Contains(err.Error(), path) {

@@ -17,7 +17,7 @@ func (s *Store) startOrWait(ctx context.Context, f raftDeps, known replayResult)
 		err = s.start(f, known)
 	}
 	if err == nil {
-		s.tasks.run(s.afterStart)
+		s.tasks.Go(s.afterStart)
 	}
 	if !durable.IsFull(err) || known.last == 0 {
 		return err
@@ -31,7 +31,7 @@ func (s *Store) startOrWait(ctx context.Context, f raftDeps, known replayResult)
 		s.leadership.once.Do(func() { close(s.leadership.caughtUp) })
 	}
 	space := s.awaitSpace(err)
-	s.tasks.run(func() { s.startWithSpace(f, known, space) })
+	s.tasks.Go(func() { s.startWithSpace(f, known, space) })
 	return nil
 }
 

@@ -120,7 +120,7 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 		ctx, stop := context.WithCancelCause(context.Background())
 		cancel = stop
 		before, done := ended, make(chan struct{})
-		if l.s.tasks.run(func() {
+		if l.s.tasks.Go(func() {
 			defer close(done)
 			<-before
 			l.serve(ctx)
@@ -396,7 +396,7 @@ func (r *rounds) join(ctx context.Context, s *Store) error {
 	}
 	mine := r.next
 	if !r.running {
-		r.running = s.tasks.run(func() { r.run(s) })
+		r.running = s.tasks.Go(func() { r.run(s) })
 	}
 	r.mu.Unlock()
 	select {

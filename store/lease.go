@@ -122,7 +122,7 @@ func (l *lease) handleVote(call raft.RPC, hand func(raft.RPC)) {
 		hand(call)
 		return
 	}
-	ok := l.s.tasks.run(func() {
+	ok := l.s.tasks.Go(func() {
 		if n := l.s.node.Load(); n != nil && n.LastContact().IsZero() && l.promiseLeft() > 0 {
 			select {
 			case <-time.After(l.promiseLeft()):

@@ -43,7 +43,7 @@ func (s *Store) repair(f raftDeps, damage error) error {
 	}
 	s.logger.Error("the raft data of this server are damaged. "+
 		"It gives up its vote, deletes them and copies the state from the other servers", zap.Error(damage))
-	s.tasks.run(func() {
+	s.tasks.Go(func() {
 		if err := s.refetch(f, m.ClusterID); err != nil && s.ctx.Err() == nil {
 			s.fail(errors.Join(damage, err))
 		}

@@ -18,6 +18,7 @@ import (
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/sleep"
+	"consul.internal/internal/tasks"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
@@ -79,7 +80,7 @@ type Store struct {
 	cancel       context.CancelFunc
 	stopped      chan struct{} // closed once raft has shut down
 	closeOnce    sync.Once
-	tasks        taskGroup
+	tasks        tasks.Group
 	leadership   leadership
 	lease        *lease
 	rejoin       rejoin
@@ -203,8 +204,8 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	rc := s.cfg.raft()
 	rc.Logger = logx.HCLog(s.logger.Named("raft"))
 	d := newGuard(s)
-	s.tasks.run(s.watchTransfers)
-	s.tasks.run(s.watchInstalls)
+	s.tasks.Go(s.watchTransfers)
+	s.tasks.Go(s.watchInstalls)
 	if s.cfg.DataDir == "" {
 		mem := disklog.Memory{InmemStore: raft.NewInmemStore(), NonCommands: s.nonCommands}
 		f := raftDeps{rc: rc, logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), transport: d}
@@ -212,7 +213,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	}
 	s.disk = &disk{
 		dir: filepath.Join(s.cfg.DataDir, "raft"), nodeID: rc.LocalID, segmentSize: s.cfg.segmentSize, fsm: s.fsm, state: s.state,
-		logger: s.logger, gate: s.gate, run: s.tasks.run, closing: s.ctx.Done(),
+		logger: s.logger, gate: s.gate, run: s.tasks.Go, closing: s.ctx.Done(),
 		faults: s.cfg.faults, metrics: s.deps.Metrics, truncated: s.onTruncated, emptied: s.noteEmptied,
 	}
 	known, err := s.disk.open(ctx)
@@ -220,7 +221,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 		err = s.bootstrapper.load(s.disk.dir)
 	}
 	f := raftDeps{disk: s.disk, rc: rc, transport: d}
-	s.tasks.run(s.saveRemovals)
+	s.tasks.Go(s.saveRemovals)
 	if err == nil {
 		s.loadRemovals()
 		return s.startOrWait(ctx, f.withDisk(s.disk), known)
@@ -228,7 +229,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	if err := s.repair(f, err); err != nil {
 		return err
 	}
-	s.tasks.run(s.afterStart)
+	s.tasks.Go(s.afterStart)
 	return nil
 }
 
@@ -243,7 +244,7 @@ func (s *Store) afterStart() {
 func newGuard(s *Store) *transport.Guard {
 	return transport.NewGuard(transport.Config{
 		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address,
-		Votes: s.bootstrapper.handleVote, Run: s.tasks.run, Elections: s.lease,
+		Votes: s.bootstrapper.handleVote, Run: s.tasks.Go, Elections: s.lease,
 		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote, Committed: s.noteCommitted, Matched: s.matched,
 		Clock: s.deps.Clock, Outdated: s.isOutdated,
 	})
@@ -304,7 +305,7 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 	}
 	s.runNode(n, known.resumeAt)
 	if s.cfg.Expect > 1 {
-		s.tasks.run(func() { s.bootstrapper.run(f) })
+		s.tasks.Go(func() { s.bootstrapper.run(f) })
 	}
 	return nil
 }
@@ -341,7 +342,7 @@ func (s *Store) runNode(n *node, at resumePoint) {
 		return ok
 	})
 	n.RegisterObserver(observer)
-	watching := s.tasks.run(func() {
+	watching := s.tasks.Go(func() {
 		defer close(n.watched)
 		defer n.DeregisterObserver(observer)
 		s.leadership.watch(n.notify, observations, n.gone)
@@ -350,14 +351,14 @@ func (s *Store) runNode(n *node, at resumePoint) {
 		close(n.watched)
 	}
 	if !s.cfg.slowElection {
-		s.tasks.run(func() { electSingle(n, n.deps.rc.LocalID, s.logger) })
+		s.tasks.Go(func() { electSingle(n, n.deps.rc.LocalID, s.logger) })
 	}
-	s.tasks.run(func() { s.expediteElection(n, n.deps.rc.HeartbeatTimeout) })
+	s.tasks.Go(func() { s.expediteElection(n, n.deps.rc.HeartbeatTimeout) })
 	if s.disk != nil {
-		s.tasks.run(func() { s.takeSnapshots(n, at.snap.Index) })
+		s.tasks.Go(func() { s.takeSnapshots(n, at.snap.Index) })
 		mark := s.disk.mark
-		s.tasks.run(func() { s.markCommits(n, mark) })
-		s.tasks.run(func() { s.saveMembers(n) })
+		s.tasks.Go(func() { s.markCommits(n, mark) })
+		s.tasks.Go(func() { s.saveMembers(n) })
 	}
 }
 
@@ -366,7 +367,7 @@ func (s *Store) Close() error {
 	var errs []error
 	s.closeOnce.Do(func() {
 		s.cancel()
-		s.tasks.stop() // refuse new tasks first: a repair may have just started raft
+		s.tasks.Stop() // refuse new tasks first: a repair may have just started raft
 		n := s.node.Load()
 		if n != nil {
 			errs = append(errs, n.stop()) // also closes the transport
@@ -375,7 +376,7 @@ func (s *Store) Close() error {
 			errs = append(errs, c.Close())
 		}
 		close(s.stopped)
-		s.tasks.wait()
+		s.tasks.Wait()
 		errs = append(errs, s.disk.close())
 	})
 	return errors.Join(errs...)
@@ -427,37 +428,4 @@ func (s *Store) await(ctx context.Context, n *node, f raft.Future) error {
 		return fault.Newf(fault.Unknown,
 			"raft did not answer in time, so the result of the operation is unknown; check the servers with \"consul doctor\": %w", context.Cause(ctx))
 	}
-}
-
-// taskGroup is a WaitGroup that refuses new work once it is stopped.
-type taskGroup struct {
-	mu    sync.Mutex
-	ended bool
-	wg    sync.WaitGroup
-}
-
-// run starts f in a goroutine and reports whether it did. It refuses once stop or wait has been
-// called.
-func (g *taskGroup) run(f func()) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.ended {
-		g.wg.Go(f)
-	}
-	return !g.ended
-}
-
-// stop makes run refuse new work.
-func (g *taskGroup) stop() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.ended = true
-}
-
-// wait stops the group and waits for its goroutines.
-func (g *taskGroup) wait() {
-	g.mu.Lock()
-	g.ended = true
-	g.mu.Unlock()
-	g.wg.Wait()
 }

@@ -125,11 +125,7 @@ func (r *Recursor) entryFor(key string, q *Query) *entry {
 // refresh looks up a cached name again, in the background.
 func (r *Recursor) refresh(set *settings, key string, q Query) {
 	q.OnWait = nil
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.closed {
-		r.wg.Go(func() { r.wait(r.ctx, set, key, &q, false) })
-	}
+	r.tasks.Go(func() { r.wait(r.ctx, set, key, &q, false) })
 }
 
 // postpone delays the next refresh of e by RecheckAfter, following a failed refresh.

@@ -77,7 +77,7 @@ func (u *remote) inDoubt() bool {
 // startWatch runs r.watch for u in the background, if it is not already running.
 func (r *Recursor) startWatch(u *remote, zone string) {
 	if !u.watched.Swap(true) {
-		r.spawn(func() { r.watch(u, zone) })
+		r.tasks.Go(func() { r.watch(u, zone) })
 	}
 }
 

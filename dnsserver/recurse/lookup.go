@@ -90,7 +90,7 @@ func (r *Recursor) wait(ctx context.Context, set *settings, key string, q *Query
 	case ctx.Done() == r.deps.Context.Done(): // ctx cannot end before the lookup does, so run the lookup in this goroutine
 		r.complete(f, set, p, t)
 		return f.res, true
-	case !r.spawn(func() { r.complete(f, set, p, t) }):
+	case !r.tasks.Go(func() { r.complete(f, set, p, t) }):
 		r.complete(f, set, p, t) // the Recursor is closed, so the lookup fails immediately
 	}
 	select {
@@ -112,21 +112,20 @@ func (r *Recursor) join(set *settings, key string, q *Query, p plan, t *ticket) 
 		r.admission.begin(t, p.servers[0], f.cancel)
 		return f, false
 	}
-	if r.closed {
+	if !r.tasks.Add() {
 		return nil, false
 	}
 	f = &lookup{key: fk, query: *q, done: make(chan struct{})}
 	f.ctx, f.cancel = context.WithCancelCause(r.ctx)
 	r.lookups[fk] = f
 	r.admission.begin(t, p.servers[0], f.cancel)
-	r.wg.Add(1)
 	return f, true
 }
 
 // complete runs a lookup that join has created, releases its ticket, and wakes the waiting queries. Close waits for complete to
 // return.
 func (r *Recursor) complete(f *lookup, set *settings, p plan, t *ticket) {
-	defer r.wg.Done()
+	defer r.tasks.Done()
 	f.res = r.run(f.ctx, set, f.key.cache, &f.query, p)
 	r.mu.Lock()
 	delete(r.lookups, f.key)

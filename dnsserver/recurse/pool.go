@@ -209,7 +209,7 @@ func (r *Recursor) addConn(u *remote, t *trust) *conn {
 	switch {
 	case len(u.pool.conns) >= maxOpen:
 		c.err = errNoConn
-	case r.spawn(func() { r.keep(u, c) }):
+	case r.tasks.Go(func() { r.keep(u, c) }):
 		u.pool.conns = append(u.pool.conns, c)
 		return c
 	default:

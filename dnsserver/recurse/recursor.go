@@ -22,6 +22,7 @@ import (
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
+	"consul.internal/internal/tasks"
 	"consul.internal/model/upstream"
 )
 
@@ -67,10 +68,9 @@ type Recursor struct {
 	waiting atomic.Int32
 	ctx     context.Context // canceled by Close
 	cancel  context.CancelCauseFunc
-	wg      sync.WaitGroup
+	tasks   tasks.Group
 
 	mu      sync.Mutex
-	closed  bool
 	lookups map[lookupKey]*lookup
 	sent    map[dns.Question]int // counts outstanding queries by randomized spelling, to detect loops
 }
@@ -172,23 +172,11 @@ func (r *Recursor) Reload(cfg Config) error {
 	return nil
 }
 
-// spawn runs f in a goroutine that Close waits for. After Close, spawn does nothing and reports false.
-func (r *Recursor) spawn(f func()) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.closed {
-		r.wg.Go(f)
-	}
-	return !r.closed
-}
-
 // Close cancels all lookups and waits for them to finish.
 func (r *Recursor) Close() error {
-	r.mu.Lock()
-	r.closed = true
-	r.mu.Unlock()
+	r.tasks.Stop()
 	r.cancel(errClosed)
-	r.wg.Wait()
+	r.tasks.Wait()
 	return r.dialer.Close()
 }
 

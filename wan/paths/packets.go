@@ -105,12 +105,11 @@ func (p *Paths) queue(way hop, blocked netip.AddrPort, pk packet) {
 	defer p.mu.Unlock()
 	s := p.senders[way]
 	if s == nil {
-		if p.ctx.Err() != nil {
+		s = &sender{way, blocked, make(chan packet, queueSize)}
+		if !p.tasks.Go(func() { p.runSender(s) }) {
 			return
 		}
-		s = &sender{way, blocked, make(chan packet, queueSize)}
 		p.senders[way] = s
-		p.wg.Go(func() { p.runSender(s) })
 	}
 	select {
 	case s.queue <- pk:

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/tasks"
 	"consul.internal/rpc/link"
 )
 
@@ -56,9 +57,9 @@ type Paths struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	tasks  tasks.Group
 
-	mu      sync.Mutex // guards the fields below, and wg.Add
+	mu      sync.Mutex // guards the fields below
 	senders map[hop]*sender
 	heard   map[netip.AddrPort]time.Time // when a member's last UDP packet arrived
 	blocked map[netip.AddrPort]bool      // members that do not answer over UDP
@@ -80,13 +81,13 @@ func New(cfg Config, deps Deps) *Paths {
 
 // Open starts accepting connections from other servers.
 func (p *Paths) Open(context.Context) error {
-	p.run(func() {
+	p.tasks.Go(func() {
 		for {
 			c, err := p.deps.Port.Paths().Accept()
 			if err != nil {
 				return
 			}
-			if !p.run(func() { p.serve(c) }) {
+			if !p.tasks.Go(func() { p.serve(c) }) {
 				_ = c.Close() // nothing was sent
 			}
 		}
@@ -96,23 +97,11 @@ func (p *Paths) Open(context.Context) error {
 
 // Close ends all connections.
 func (p *Paths) Close() error {
-	p.mu.Lock()
+	p.tasks.Stop()
 	p.cancel()
-	p.mu.Unlock()
 	err := p.deps.Port.Paths().Close()
-	p.wg.Wait()
+	p.tasks.Wait()
 	return err
-}
-
-// run starts a goroutine that Close waits for. It returns false after Close.
-func (p *Paths) run(f func()) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.ctx.Err() != nil {
-		return false
-	}
-	p.wg.Go(f)
-	return true
 }
 
 func (p *Paths) Links() *link.Links { return p.deps.Links }
