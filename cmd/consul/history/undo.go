@@ -22,7 +22,7 @@ type undoOptions struct {
 func undoCommand(a *command.App) *command.Command {
 	c := a.New("consul undo [options] [ID]", "Takes back one change, or many to a DNS zone",
 		`Takes back a change that "consul history" lists, by writing the version from before it.
-The command shows its effect first, and asks at a terminal. It needs the rights of that
+The command shows its effect, and asks first at a terminal. It needs the rights of that
 write, and is refused if the object has changed since. The undo is itself in the history.
 
     $ consul undo -dry-run 8812
@@ -60,20 +60,21 @@ func undoOne(c *command.Command, text string, o undoOptions) error {
 	if err != nil {
 		return command.Failure("Error! %s", err)
 	}
-	effect, err := undo(c, o.datacenter, id, true)
+	// The write returns its effect too, so a separate preview is needed only for the question.
+	asks := !o.dryRun && !o.yes && c.Interactive()
+	effect, err := undo(c, o.datacenter, id, o.dryRun || asks)
 	if err != nil {
 		return err
 	}
-	asks := !o.dryRun && !o.yes && c.Interactive()
 	if !o.asJSON {
 		show(c.Say, &effect, undoHeading)
 	} else if asks {
 		show(c.Fail, &effect, undoHeading)
 	}
-	if asks && !c.Confirm("Undo this change?") {
-		return command.Exit(1)
-	}
-	if !o.dryRun {
+	if asks {
+		if !c.Confirm("Undo this change?") {
+			return command.Exit(1)
+		}
 		effect, err = undo(c, o.datacenter, id, false)
 	}
 	switch {
