@@ -64,31 +64,63 @@ type serviceEntry struct {
 	defaultsVersion uint64   // state.defaultsVersion when defaults was fetched; 0 if not yet fetched
 }
 
+// checkEntry is a check, together with what the agent knows about the servers' copy.
+//
+// Its flags answer three independent questions, so they do not form a single state.
+//
+// First, must the check be sent? These are the states:
+//
+//	state     fields              next step
+//	held      pending             the first result ends the hold
+//	unsynced  !synced             the next pass sends the check
+//	synced    synced              a new status makes it unsynced, and a new output makes it deferred
+//	deferred  synced, deferred    the timer or a new status makes it unsynced
+//	refused   synced, refused     a comparison, a registration or a new status retries it
+//
+// A new check is held if the agent finds it at startup or in a reloaded file, and it has no status before its first run. The hold keeps
+// such a check from turning a healthy instance critical for a moment. If the catalog does not have the check's service, a held check is
+// sent with the service, so that the instance never appears without its checks. An unchecked check (see below) is never held.
+//
+// Second, is a critical status a real failure? Only a real failure invalidates sessions. A check that the agent starts without a
+// recent saved result is unchecked, and the servers are told that it has not run. The check is graced for as long as the servers may
+// still believe that. If its first run fails, the status is critical before and after, but the check must be sent again to end the
+// grace; see unconfirmed.
+//
+// Third, may a new output wait? Outputs change often, so they are normally deferred. The first output of a definition is sent at once;
+// ran and edited identify it.
+//
+// For example, an agent starts after a long outage, and has an HTTP check without an initial status. The check is critical, unchecked
+// and graced. The first pass sends it, so DNS omits the instance, but the check's sessions survive. If the first run fails, the check
+// is no longer unchecked and becomes unsynced. The next pass sends the same status without the grace, and the servers invalidate the
+// sessions.
 type checkEntry struct {
 	check         *catalog.Check
 	def           *definition.Check // nil if the agent does not run the check, as for maintenance mode
 	token         string
 	from          origin
-	ofService     bool // defined together with its service
-	synced        bool
-	pending       bool           // no result yet; the check is sent once it has one
-	refused       bool           // rejected by the servers; retried when registered again
-	lastRefused   bool           // like refused, but stays set during a retry
-	ran           bool           // the check has had a result since it was registered
-	edited        bool           // the output still comes from an earlier definition
-	known         *catalog.Check // the servers' copy, ignoring status and output; nil if they have none
-	listed        *catalog.Check // the servers' copy, even if it has an earlier definition; nil if they have none
-	tentative     bool           // the request that registered it is waiting, and rolls it back if the servers refuse it
-	criticalSince time.Time      // zero unless the check is critical
-	deferred      *time.Timer    // non-nil while an output update is being delayed
-	due           time.Time      // when deferred fires
+	ofService     bool      // defined together with its service
+	criticalSince time.Time // zero unless the check is critical
 
-	// unchecked is true if the agent started without a recent saved result for the check, and the check has not run since. An
-	// unchecked check does not invalidate sessions, even while it is critical.
-	unchecked bool
-	// graced is true while the servers may still record the check as not yet run. In that state the check does not invalidate
-	// sessions.
-	graced bool
+	// Whether the check must be sent.
+	pending     bool        // no result yet; the check is sent once it has one
+	synced      bool        // the next pass has nothing to send
+	refused     bool        // the servers rejected the current value
+	lastRefused bool        // like refused, but stays set during a retry
+	tentative   bool        // the request that registered it is waiting, and rolls it back if the servers refuse it
+	deferred    *time.Timer // non-nil while an output update is being delayed
+	due         time.Time   // when deferred fires
+
+	// What the servers have.
+	known  *catalog.Check // the servers' copy, ignoring status and output; nil if they have none
+	listed *catalog.Check // the servers' copy, even if it has an earlier definition; nil if they have none
+
+	// Whether a critical status is a real failure.
+	unchecked bool // the agent started without a recent saved result, and the check has not run since
+	graced    bool // the servers may still record the check as not yet run
+
+	// Whether the next output is the first.
+	ran    bool // the check has had a result since it was registered
+	edited bool // the output still comes from an earlier definition
 }
 
 type goneCheck struct{ serviceID, token string }
@@ -202,18 +234,23 @@ type change struct {
 func (s *state) has(c change) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if c.from != fromFile || len(c.restored) > 0 || len(c.dropChecks) > 0 || c.dropService != "" || c.service == nil {
+	removes := len(c.dropChecks) > 0 || c.dropService != ""
+	if c.from != fromFile || c.service == nil || len(c.restored) > 0 || removes {
 		return false
 	}
 	e := s.services[c.service.service.ID]
-	if e == nil || e.from != c.from || e.token != c.service.token || e.refused ||
-		!e.base.SameContent(c.service.service) || !reflect.DeepEqual(e.sidecar, c.service.sidecar) {
+	if e == nil || e.refused || e.from != c.from || e.token != c.service.token {
+		return false
+	}
+	if !e.base.SameContent(c.service.service) || !reflect.DeepEqual(e.sidecar, c.service.sidecar) {
 		return false
 	}
 	for _, p := range c.checks {
 		old := s.checks[p.id]
-		if old == nil || old.from != c.from || old.token != p.token ||
-			old.ofService != p.ofService || old.refused || !reflect.DeepEqual(old.def, p.def) {
+		if old == nil || old.refused || old.from != c.from || old.token != p.token {
+			return false
+		}
+		if old.ofService != p.ofService || !reflect.DeepEqual(old.def, p.def) {
 			return false
 		}
 	}
@@ -250,12 +287,15 @@ func (s *state) apply(c change) {
 	for _, p := range c.checks {
 		last, ok := s.lastResult(&c, p)
 		s.putCheck(p, c.from, last, ok)
-		s.checks[p.id].tentative = c.requested
-		if e := s.checks[p.id]; c.requested && e.check.Status == catalog.Critical {
+		e := s.checks[p.id]
+		e.tentative = c.requested
+		if c.requested && e.check.Status == catalog.Critical {
 			e.criticalSince = time.Now()
 		}
 		// Checks from the HTTP API are sent immediately, even without a result.
-		if e := s.checks[p.id]; !ok && !e.synced && !e.unchecked && (c.from == fromFile || c.restored != nil) && e.known == nil {
+		mayHold := c.from == fromFile || c.restored != nil
+		neverSent := !e.synced && e.known == nil
+		if mayHold && neverSent && !ok && !e.unchecked {
 			e.pending = p.runsLater()
 		}
 	}

@@ -132,7 +132,9 @@ func (s *state) failingService(j *job) string {
 	defer s.mu.RUnlock()
 	for _, c := range j.checks {
 		e, svc := s.checks[c.CheckID], s.services[c.ServiceID]
-		if e == nil || svc == nil || !svc.known || c.Status != catalog.Critical || e.check.Status != catalog.Critical {
+		inCatalog := svc != nil && svc.known
+		stillCritical := e != nil && c.Status == catalog.Critical && e.check.Status == catalog.Critical
+		if !inCatalog || !stillCritical {
 			continue
 		}
 		if sameButResult(e.known, c) || (!e.tentative && !e.statusListed()) {

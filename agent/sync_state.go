@@ -175,11 +175,12 @@ func (s *state) done(j *job, refused bool) {
 			e.known, e.listed = c, c
 			e.graced = e.unchecked || slices.Contains(j.grace, c.CheckID)
 		}
+		mayDefer := !e.synced && e.deferred == nil && s.updateInterval > 0
 		switch {
 		case e.check == c:
 			e.synced, e.refused = true, refused
 		case e.unconfirmed(), c.Output == "": // send a first failure or a first output without delay
-		case !refused && !e.synced && e.deferred == nil && s.updateInterval > 0 && e.check.Status == c.Status && sameButResult(e.check, c):
+		case !refused && mayDefer && e.check.Status == c.Status && sameButResult(e.check, c):
 			e.synced = true // only the output is newer
 			s.deferOutput(c.CheckID, e, s.outputWait())
 		}
