@@ -92,7 +92,7 @@ func TestLaggingServerKeepsTheNewKey(t *testing.T) {
 
 func TestClockIn1970(t *testing.T) {
 	_, err := newKeeper(t, savedServer(t)).admitNew(t.Context(), nil, &enroll.Offer{Clock: 60})
-	if !IsRefusal(err) || !strings.Contains(err.Error(), "says 1970-01-01") {
+	if !IsRefusal(err) || !strings.Contains(err.Error(), "shows 1970-01-01") {
 		t.Error(err)
 	}
 }

@@ -31,7 +31,7 @@ func (w *world) objects(kind string) (all []*generic.Object) {
 	return all
 }
 
-func objectOf(value generic.Value) *generic.Object {
+func objectOf[T any](value T) *generic.Object {
 	data, _ := json.Marshal(value) // plain structs always encode
 	return &generic.Object{Value: data}
 }
