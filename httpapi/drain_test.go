@@ -58,7 +58,7 @@ func TestDrainRoutes(t *testing.T) {
 			{"PUT /v1/drain", `{"Zone":"b","For":"2h","DryRun":true}`, 200, `"Services":[]`},
 			{"PUT /v1/drain?dry-run=maybe", zone, 400, "?dry-run"},
 			{"PUT /v1/drain", `{"Zone":"b"}`, 400, "For is missing"},
-			{"PUT /v1/drain", `{"Zone":"b","For":"3d"}`, 400, `For is "3d"`},
+			{"PUT /v1/drain", `{"Zone":"b","For":"3d"}`, 400, `For has the invalid value "3d"`},
 			{"PUT /v1/drain?dc=dc1", `{"Service":"web","For":"2h"}`, 400, "nothing is selected"},
 			{"PUT /v1/drain", `{"WholeDatacenter":true,"Servise":"web","For":"2h"}`, 400, `"Servise"`},
 			{"PUT /v1/drain?dc=dc9", zone, 400, `the datacenter "dc9" is unknown`},
