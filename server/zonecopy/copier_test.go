@@ -197,7 +197,7 @@ func TestBadSource(t *testing.T) {
 		alter      func(replies) replies
 	}{
 		{"refusal", "answers REFUSED: check that it has the zone", func(r replies) replies { r[0].Rcode = dns.RcodeRefused; return r[:1] }},
-		{"key", "rejects TSIG key xfer with BADKEY", func(r replies) replies {
+		{"key", "rejected TSIG key xfer with BADKEY", func(r replies) replies {
 			r[0].Rcode, r[0].IsTsig().Error = dns.RcodeNotAuth, dns.RcodeBadKey
 			return r[:1]
 		}},
