@@ -1,14 +1,12 @@
 package daemon_test
 
 import (
-	"runtime/debug"
 	"strings"
 	"testing"
 )
 
 // TestListingsAreCurrent checks that the cached lists of services and nodes follow each change, and each token's rights.
 func TestListingsAreCurrent(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection drops the cached lists
 	withStatusFleet(t, func(f *fleet) {
 		narrow := f.createPolicyToken(`service "shop" { policy = "read" } node_prefix "" { policy = "read" }`)
 		want := func(token, list, text string, listed bool) {
