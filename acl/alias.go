@@ -24,7 +24,7 @@ func Alias(accessor, secret, siteID string) string {
 // IsAlias reports whether a request's token has the form of an alias.
 func IsAlias(token string) bool { return strings.HasPrefix(token, aliasPrefix) }
 
-// Unalias returns the secret that a branch's alias stands for, or InvalidAlias. secretOf returns "" for an unknown token.
+// Unalias returns the secret behind a branch's alias, or InvalidAlias. secretOf returns "" for an unknown token.
 func Unalias(alias, siteID string, secretOf func(accessor string) string) string {
 	accessor, _, _ := strings.Cut(strings.TrimPrefix(alias, aliasPrefix), ":")
 	secret := secretOf(accessor)
