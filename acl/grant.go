@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Finder looks up policies and roles by ID. Its methods return nil for an unknown ID.
@@ -90,14 +89,6 @@ func (g Grants) Fingerprint(datacenter string) string {
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil))
-}
-
-// NamesMissingRight reports whether a refusal is due to a missing permission. It matches the error text, because a client
-// receives only the status and the text.
-func NamesMissingRight(refusal string) bool {
-	has := func(part string) bool { return strings.Contains(refusal, part) }
-	return has("Permission denied") &&
-		slices.ContainsFunc([]string{"lacks permission", " needs ", "use a global token", "which only reads", "which manages only"}, has)
 }
 
 // Refusal returns the permission-denied message for the token's accessor ID.

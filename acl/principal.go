@@ -39,7 +39,12 @@ func (b *Principal) Need(r Resource, name string, want Access) error {
 			"Permission denied: the agent cannot check the token, because no server that knows it answers, "+
 				`and acl.down_policy does not grant '%s:%s'. Run "consul status"`, r, want))
 	}
-	return fault.Newf(fault.Denied, "%s", Refusal(b.Accessor, r, name, want))
+	return ErrMissingPermission("%s", Refusal(b.Accessor, r, name, want))
+}
+
+// ErrMissingPermission returns a refusal that another token may overcome. Commands then tell the user how to get such a token.
+func ErrMissingPermission(format string, args ...any) error {
+	return fault.Because(fault.MissingPermission, fault.Newf(fault.Denied, format, args...))
 }
 
 // DeniedByDownPolicy reports whether err is a denial by the down policy, which may stop when the outage ends.

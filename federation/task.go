@@ -190,7 +190,8 @@ func around(d time.Duration) time.Duration { return sleep.Jitter(d * 4 / 3) }
 // noLeader returns the error for a call that timed out waiting for a leader.
 func (t *task) noLeader() error {
 	if t.unknown != nil {
-		return fault.Newf(fault.Unknown, "No cluster leader; the change may or may not have happened: %w", t.unknown)
+		return fault.Because(fault.UnconfirmedWrite,
+			fault.Newf(fault.Unknown, "No cluster leader; the change may or may not have happened: %w", t.unknown))
 	}
 	return fault.Newf(fault.NoLeader, "No cluster leader")
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -135,6 +136,29 @@ func TestStatusAndText(t *testing.T) {
 				t.Error("no nosniff")
 			}
 		})
+	}
+}
+
+func TestErrorHasItsReasonInAHeader(t *testing.T) {
+	nobody := &acl.Principal{Authorizer: acl.NewAuthorizer(acl.Merge(), acl.Options{})}
+	for _, tt := range []struct {
+		err    error
+		status int
+		want   string
+	}{
+		{nobody.Need(acl.Operator, "", acl.Write), 403, "missing-permission"},
+		{acl.ErrNoToken(), 403, "unknown-token"},
+		{fault.FromPeer(fault.Unknown, fault.UnconfirmedWrite, "new words"), 500, "unconfirmed-write"},
+		{fault.FromPeer(fault.Denied, "", "Permission denied: an older server needs a global token"), 403, "missing-permission"},
+		{fault.FromPeer(fault.Denied, fault.Reason(strings.Repeat("x", maxReason+1)), "no"), 403, ""},
+		{fault.Newf(fault.Denied, "no"), 403, ""},
+	} {
+		caller := &fakeCaller{answer: func(context.Context, string, any, any) error { return tt.err }}
+		r := do(newTestServer(t, caller, nil), "GET", "/v1/catalog/nodes", "")
+		body, reason := text(t, r), r.Header.Get("X-Consul-Error-Reason")
+		if r.StatusCode != tt.status || body != tt.err.Error() || reason != tt.want {
+			t.Errorf("the response is %d %q with the reason %q, want %d %q with %q", r.StatusCode, body, reason, tt.status, tt.err, tt.want)
+		}
 	}
 }
 

@@ -172,7 +172,8 @@ func (s *Store) classify(err error) error {
 	default:
 		// After raft.ErrLeadershipLost, ErrAbortedByRestore, ErrRaftShutdown, a disk error or the
 		// like, the entry may still have reached other servers.
-		return fault.Newf(fault.Unknown, "the write may or may not have happened, so read the data before repeating it: %w", err)
+		return fault.Because(fault.UnconfirmedWrite,
+			fault.Newf(fault.Unknown, "the write may or may not have happened, so read the data before repeating it: %w", err))
 	}
 }
 

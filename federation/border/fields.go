@@ -3,6 +3,7 @@ package border
 import (
 	"slices"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
@@ -78,7 +79,7 @@ func borrowedRequest(operation string, in any) error {
 		return nil
 	}
 	if rpc.ReadOf(in).Filter != "" {
-		return fault.Newf(fault.Denied, "Permission denied: a branch or a machine's token cannot use a filter with %s in another "+
+		return acl.ErrMissingPermission("Permission denied: a branch or a machine's token cannot use a filter with %s in another "+
 			"datacenter: omit the filter, or use a global token outside of branches", operation)
 	}
 	return nil

@@ -173,7 +173,7 @@ func (s session) Send(a view.Ask) (err error) {
 }
 
 func errFromBranch(branch, operation string) error {
-	return fault.Newf(fault.Denied, "Permission denied: %s is a branch, which only reads names in other datacenters (refused: %.80s): "+
+	return acl.ErrMissingPermission("Permission denied: %s is a branch, which only reads names in other datacenters (refused: %.80s): "+
 		"run the command at an agent outside of branches", branch, operation)
 }
 

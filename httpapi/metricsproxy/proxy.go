@@ -58,7 +58,7 @@ func (p *proxy) needReadAll(r *http.Request) error {
 	}
 	for _, what := range []acl.Resource{acl.Node, acl.Service} {
 		if !who.Under(what, "", acl.Read) {
-			return fault.Newf(fault.Denied, "%s", acl.Refusal(who.Accessor, what, "", acl.Read))
+			return acl.ErrMissingPermission("%s", acl.Refusal(who.Accessor, what, "", acl.Read))
 		}
 	}
 	return nil

@@ -3,17 +3,22 @@ package fault
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
 // This file is the fallback for releases 0.3.0 and 0.4.0. They send errors without a Reason, and they drop the reason of an error
 // that they forward, so only the text identifies the cause. The texts below are copies from those releases and must not follow a
-// rewording of today's errors. Delete the file when agents no longer work with 0.4.0.
+// rewording of today's errors. Delete them when agents no longer work with 0.4.0, except for those that Consul sends too: commands
+// also talk to Consul, which never sends a reason.
 
-// oldPeerReason returns the reason for an error that arrived without one, or "".
+// oldPeerReason returns the reason for an error that arrived without one, or "". The kind is empty if an HTTP status hides it.
 func oldPeerReason(kind Kind, text string) Reason {
 	if kind == NotFound && text == "Query not found" {
 		return UnknownQuery
+	}
+	if (kind == Unknown || kind == "") && strings.Contains(text, "may or may not have happened") {
+		return UnconfirmedWrite
 	}
 	if kind != Denied {
 		return ""
@@ -21,6 +26,8 @@ func oldPeerReason(kind Kind, text string) Reason {
 	switch {
 	case strings.Contains(text, "the agent cannot check the token, because no server that knows it answers"):
 		return DownPolicy
+	case reportsMissingPermission(text):
+		return MissingPermission
 	case text == "ACL not found":
 		return UnknownToken
 	case !strings.HasSuffix(text, ": ACL not found"):
@@ -33,6 +40,13 @@ func oldPeerReason(kind Kind, text string) Reason {
 		return NotBootstrapped
 	}
 	return ""
+}
+
+// reportsMissingPermission reports whether a refusal is due to a missing right. Consul also sends "lacks permission".
+func reportsMissingPermission(text string) bool {
+	has := func(part string) bool { return strings.Contains(text, part) }
+	return has("Permission denied") &&
+		slices.ContainsFunc([]string{"lacks permission", " needs ", "use a global token", "which only reads", "which manages only"}, has)
 }
 
 // OldPeerLacksOperation reports whether err says that an older server does not know the RPC method. The text says "stream" because

@@ -5,9 +5,13 @@ import "errors"
 // Reason identifies the cause of an error, for callers that must tell apart two errors of one Kind. A Reason is an error itself, for
 // errors.Is(err, fault.UnknownToken).
 //
-// An RPC carries the reason beside the kind. A new cause needs a new Reason and not a new Kind, because an older peer ignores a
-// reason but turns a new kind into Unknown. The values are part of the protocol, so they must not change.
+// An RPC carries the reason beside the kind, and an HTTP response carries it in ReasonHeader. A new cause needs a new Reason and not
+// a new Kind, because an older peer ignores a reason but turns a new kind into Unknown. The values are part of the protocol, so they
+// must not change.
 type Reason string
+
+// ReasonHeader is the HTTP response header for the Reason of an error. Consul uses X-Consul-Reason for another purpose.
+const ReasonHeader = "X-Consul-Error-Reason"
 
 const (
 	// UnknownToken means that no token has the request's secret.
@@ -20,6 +24,10 @@ const (
 	NotBootstrapped Reason = "acl-not-bootstrapped"
 	// DownPolicy means that no server could check the token, and that acl.down_policy denies the request.
 	DownPolicy Reason = "down-policy"
+	// MissingPermission means that the request is refused for lack of a right, which another token may have.
+	MissingPermission Reason = "missing-permission"
+	// UnconfirmedWrite means that the leader was lost or failed during a write, which may or may not have taken effect.
+	UnconfirmedWrite Reason = "unconfirmed-write"
 	// UnknownQuery means that the prepared query does not exist.
 	UnknownQuery Reason = "unknown-query"
 	// UnknownOperation means that the server's release does not support the RPC.

@@ -28,6 +28,13 @@ func TestFromPeer(t *testing.T) {
 			fault.Denied, "Permission denied: the agent cannot check the token, because no server that knows it answers, and " +
 				"acl.down_policy does not grant 'node:write'", "", fault.DownPolicy,
 		},
+		{fault.Denied, "rpc error making call: Permission denied: anonymous token lacks permission 'key:read'", "", fault.MissingPermission},
+		{fault.Denied, "Permission denied: the operation needs a global token", "", fault.MissingPermission},
+		{fault.Denied, "Permission denied: ams is a branch, which manages only its own machines", "", fault.MissingPermission},
+		{fault.Denied, "Permission denied: ams is a branch, which has only local tokens", "", ""},
+		{fault.Unknown, "No cluster leader; the change may or may not have happened: EOF", "", fault.UnconfirmedWrite},
+		{"", "the write may or may not have happened, so read the data before repeating it: EOF", "", fault.UnconfirmedWrite},
+		{fault.NoLeader, "No cluster leader", "", ""},
 		{fault.NotFound, "Query not found", "", fault.UnknownQuery},
 		{fault.NotFound, "ACL not found", "", ""},
 		{fault.Denied, "Permission denied", "", ""},

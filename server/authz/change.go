@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/store/state"
@@ -161,7 +160,7 @@ func (v ChangeAuthorizer) Key(op *kv.KeyOp) error {
 		if v.Under(acl.Key, op.Key, acl.Write) {
 			return nil
 		}
-		return fault.Newf(fault.Denied, "%s", acl.Refusal(v.Accessor, acl.Key, op.Key, acl.Write))
+		return acl.ErrMissingPermission("%s", acl.Refusal(v.Accessor, acl.Key, op.Key, acl.Write))
 	case kv.GetTree:
 		return v.List(op.Key)
 	}

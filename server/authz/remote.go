@@ -22,7 +22,7 @@ func (r *Authorizer) MayBorrow(ctx context.Context, datacenter, secret string) b
 func (r *Authorizer) RequireAllNames(ctx context.Context, datacenter, secret string) error {
 	ok, err := r.readsAllIn(ctx, datacenter, secret, false)
 	if err == nil && !ok {
-		return fault.Newf(fault.Denied, "Permission denied: to read the names of %.80q from here, "+
+		return acl.ErrMissingPermission("Permission denied: to read the names of %.80q from here, "+
 			"use a global token or a machine's token that may read all services and nodes", datacenter)
 	}
 	return r.unlessMissed(secret, err)

@@ -229,8 +229,8 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 		out.Entries, err = filter.Slice(wanted, out.Entries)
 		if in.Kind == "" && v.Removed {
 			// Fail rather than return a partial list: replication would delete the hidden entries.
-			return 0, fault.Newf(fault.Denied,
-				"Permission denied: the token may not see all config entries; "+
+			return 0, acl.ErrMissingPermission(
+				"Permission denied: the token may not see all config entries; " +
 					"it needs service:read and intentions:read for all services, mesh:read and operator:read")
 		}
 		return index, err

@@ -73,7 +73,7 @@ func (s *Ops) authorize(ctx context.Context, t rpc.Target) error {
 // requireGlobal is the check for operations that affect other sites.
 func (s *Ops) requireGlobal(ctx context.Context, t rpc.Target) error {
 	if s.Enrolled() && s.keeper.State().Self.Site.Branch {
-		return fault.Newf(fault.Denied, "Permission denied: %s is a branch, which manages only its own machines: run the command at the hub",
+		return acl.ErrMissingPermission("Permission denied: %s is a branch, which manages only its own machines: run the command at the hub",
 			s.Config.Datacenter)
 	}
 	if !s.Config.ACL.Enabled {
@@ -81,7 +81,7 @@ func (s *Ops) requireGlobal(ctx context.Context, t rpc.Target) error {
 	}
 	who, err := s.Authenticate(ctx, t.Token)
 	if err == nil && who.Token.Local {
-		return fault.Newf(fault.Denied, "Permission denied: the operation affects other datacenters, so it needs a global token")
+		return acl.ErrMissingPermission("Permission denied: the operation affects other datacenters, so it needs a global token")
 	}
 	return err
 }

@@ -100,7 +100,7 @@ func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.To
 	case token == nil:
 		return nil, fault.Newf(fault.Conflict, "the token was not copied to datacenter %s: use a replicated token", s.Config.Datacenter)
 	case token.Local:
-		return nil, fault.Newf(fault.Denied,
+		return nil, acl.ErrMissingPermission(
 			"Permission denied: the token is local to datacenter %s, so no other datacenter can verify it: use a "+
 				"global token", s.Config.Datacenter)
 	}

@@ -26,7 +26,8 @@ func (s *Ops) list(ctx context.Context, in *rpc.ZoneListRequest) (*rpc.ZoneListR
 			}
 		}
 		if in.Complete && v.Removed {
-			return 0, fault.Newf(fault.Denied, `Permission denied: the token may not see all DNS zones; it needs dns_zone "" { policy = "read" }`)
+			return 0, acl.ErrMissingPermission(
+				`Permission denied: the token may not see all DNS zones; it needs dns_zone "" { policy = "read" }`)
 		}
 		if in.Complete {
 			changed, keys := s.Store.State().TSIGKeys(ws)

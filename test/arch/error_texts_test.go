@@ -15,23 +15,20 @@ const oldPeersFile = "internal/fault/old_peers.go"
 
 // textMatchers lists the functions that may match the text of an error, with the source of that text.
 var textMatchers = map[string]string{
-	// The HTTP API reports an error as a status and a text. Its clients match texts that Consul has too, and that must not change.
+	// These clients of the HTTP API match texts that Consul has too, and that must not change. Consul sends no reason.
 	"acl/watchrights.unsupported":                      "Consul",
 	"cmd/consul/command.IsUnknownDatacenter":           "Consul",
+	"cmd/consul/command.nextStep":                      "Consul",
 	"cmd/consul/doctor.unanswered":                     "Consul",
 	"cmd/consul/machines.agentToken":                   "Consul",
 	"cmd/consul/migrate/clustercopy.get":               "Consul",
 	"cmd/consul/migrate/clustercopy.listConfigEntries": "Consul",
+	"cmd/consul/migrate/clustercopy.send":              "Consul",
 	"cmd/consul/migrate/clustercopy.temporary":         "Consul",
 	"cmd/consul/migrate/clustercopy.tokenEnded":        "Consul",
 	"cmd/consul/query.findQuery":                       "Consul",
 	"federation/bridge.Explain":                        "Consul",
 	"federation/bridge.refuses":                        "Consul",
-
-	// These clients of the HTTP API also match a text of ours, because no reason crosses HTTP.
-	"cmd/consul/command.nextStep":         "Consul, and our refusals in acl.NamesMissingRight",
-	"cmd/consul/migrate/clustercopy.send": "Consul, and our text for a write with an unknown outcome",
-	"model/dnszone/zonefile.Locate":       "dnszone.SetError, which formats the text on both sides",
 
 	// These libraries return errors without a type.
 	"cmd/consul/command.flagHint": "flag",
@@ -42,8 +39,9 @@ var textMatchers = map[string]string{
 	"store.isUnused":              "raft",
 
 	// These work with any wording.
-	"httpapi/ui.errorLine": "any error; it looks for quoted names in the edited document",
-	"internal/fault.Split": "errors.Join",
+	"httpapi/ui.errorLine":          "any error; it looks for quoted names in the edited document",
+	"internal/fault.Split":          "errors.Join",
+	"model/dnszone/zonefile.Locate": "dnszone.SetError, which also formats the pattern",
 }
 
 // TestNoDecisionByErrorText checks that only the fallback and the listed functions match the text of an error.

@@ -16,6 +16,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/identity"
+	"consul.internal/internal/fault"
 	"consul.internal/model/trust"
 )
 
@@ -90,7 +91,7 @@ func TestRootNeedsNoTokenAtAnotherPort(t *testing.T) {
 		t.Errorf("exit %d, %q", code, &errs)
 	}
 	who := asker{own: new(identity.LocalSecret), withheldAt: addr}
-	next := who.nextStep("/v1/drain", acl.Refusal("id", acl.Operator, "", acl.Write))
+	next := who.nextStep("/v1/drain", fault.MissingPermission, acl.Refusal("id", acl.Operator, "", acl.Write))
 	if !strings.Contains(next, "-http-addr="+addr+" -token-file="+RootTokenFile) {
 		t.Errorf("the advice is %q", next)
 	}

@@ -13,6 +13,8 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/identity"
+	"consul.internal/internal/client/consulhttp"
+	"consul.internal/internal/fault"
 )
 
 // This file adds the next step to every refusal that a command prints. The transport notes each reply with the status 403, and
@@ -91,16 +93,20 @@ func (n refusalNoter) RoundTrip(r *http.Request) (*http.Response, error) {
 		who.withheldAt = r.URL.Host
 	}
 	text := strings.TrimSpace(string(body))
-	if next := who.nextStep(r.URL.Path, text); next != "" {
+	if next := who.nextStep(r.URL.Path, consulhttp.ReasonOf(resp, text), text); next != "" {
 		n.c.refusals.add(refusal{text, next})
 	}
 	return resp, nil
 }
 
+// lackedService matches the text with which Consul refuses a registration.
 var lackedService = regexp.MustCompile(`lacks permission 'service:write' on "([a-z0-9_-]+)"$`)
 
 // nextStep returns the advice for a refusal. It returns "" if another token would not help, or if the text has advice of its own.
-func (who asker) nextStep(path, text string) string {
+//
+// It recognizes an unknown token by Consul's exact text. The reason fault.UnknownToken would also match the longer errors about one
+// of the agent's own tokens, where the advice would be wrong.
+func (who asker) nextStep(path string, reason fault.Reason, text string) string {
 	service := lackedService.FindStringSubmatch(text)
 	switch {
 	case text == acl.ErrNoToken().Error() && who.own != nil:
@@ -108,7 +114,7 @@ func (who asker) nextStep(path, text string) string {
 	case text == acl.ErrNoToken().Error():
 		return "The token is mistyped, deleted, expired, or local to another datacenter. Check -token, -token-file, CONSUL_HTTP_TOKEN " +
 			"and CONSUL_HTTP_TOKEN_FILE.\nOn an enrolled machine, a command with sudo needs no token."
-	case !acl.NamesMissingRight(text):
+	case reason != fault.MissingPermission:
 		return ""
 	case who.own != nil && service != nil && strings.HasPrefix(path, "/v1/agent/"):
 		return fmt.Sprintf("This machine may not register that service. %s. Allow the service there:\n"+

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/acl"
+	"consul.internal/internal/fault"
 )
 
 func TestRefusalNamesTheNextStep(t *testing.T) {
@@ -45,8 +46,37 @@ func TestRefusalNamesTheNextStep(t *testing.T) {
 		}
 	}
 	for who, want := range map[asker]string{{needsSudo: true}: "Run the command with sudo", {lacksSecret: true}: "systemctl restart consul"} {
-		if next := who.nextStep("/v1/agent/leave", operator); !strings.Contains(next, want) {
+		if next := who.nextStep("/v1/agent/leave", fault.MissingPermission, operator); !strings.Contains(next, want) {
 			t.Errorf("%+v gets the advice %q, want %q", who, next, want)
+		}
+	}
+}
+
+func TestAdviceFollowsTheReasonAndNotTheText(t *testing.T) {
+	t.Setenv(IdentityDirEnv, t.TempDir())
+	for _, tt := range []struct {
+		reason  fault.Reason
+		text    string
+		advised bool
+	}{
+		{fault.MissingPermission, "new words", true},
+		{fault.DownPolicy, "Permission denied: the agent needs a server", false},
+		{"", "Permission denied: the operation affects other datacenters, so it needs a global token", true}, // release 0.4.0
+		{"", "new words", false},
+	} {
+		agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set(fault.ReasonHeader, string(tt.reason))
+			http.Error(w, tt.text, http.StatusForbidden)
+		}))
+		var errs strings.Builder
+		cmd := (&App{Out: io.Discard, Err: &errs}).New("consul try", "", "").WithClient(false)
+		cmd.DoWithClient(func(client *api.Client) error {
+			_, err := client.Catalog().Datacenters()
+			return err
+		}).Run([]string{"-http-addr=" + agent.URL, "-token=given"})
+		agent.Close()
+		if advised := strings.Contains(errs.String(), "Give a token with that right"); advised != tt.advised {
+			t.Errorf("the refusal %q with the reason %q prints\n%s\nwant advice: %t", tt.text, tt.reason, &errs, tt.advised)
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
 )
 
@@ -115,6 +116,7 @@ type Meta struct {
 type StatusError struct {
 	Code       int
 	Text       string
+	Reason     fault.Reason  // see ReasonOf
 	RetryAfter time.Duration // 0 if the header is absent; capped at one minute
 }
 
@@ -192,6 +194,17 @@ func (c *Client) refusal(resp *http.Response) error {
 	}
 	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 if the value is an HTTP date
 	return &StatusError{
-		Code: resp.StatusCode, Text: text[:min(len(text), 400)], RetryAfter: time.Duration(min(max(seconds, 0), 60)) * time.Second,
+		Code: resp.StatusCode, Text: text[:min(len(text), 400)], Reason: ReasonOf(resp, text),
+		RetryAfter: time.Duration(min(max(seconds, 0), 60)) * time.Second,
 	}
+}
+
+// ReasonOf returns the reason of an error response whose body is text, or "". Consul and older agents send no reason, so
+// fault.FromPeer derives it from their text.
+func ReasonOf(resp *http.Response, text string) fault.Reason {
+	var kind fault.Kind
+	if resp.StatusCode == http.StatusForbidden {
+		kind = fault.Denied
+	}
+	return fault.ReasonOf(fault.FromPeer(kind, fault.Reason(resp.Header.Get(fault.ReasonHeader)), text))
 }

@@ -137,7 +137,7 @@ func (f *File) add(e *Entry) error {
 }
 
 // Locate returns the file position of the set that an error message names. message is the text of a *dnszone.SetError, because a
-// server's error arrives only as text.
+// server's error arrives only as text. SetError itself formats the prefix that Locate looks for, so any wording works.
 func (f *File) Locate(message string) (Place, bool) {
 	for _, e := range f.Entries {
 		if strings.HasPrefix(message, (&dnszone.SetError{Key: e.Key()}).Error()) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"golang.org/x/sync/errgroup"
 )
@@ -88,7 +89,7 @@ func (c *Cluster) send(ctx context.Context, method, path string, in, out any, re
 		}
 		err = fmt.Errorf("the %s at %s: %w", c.Name, c.Client.URL, err)
 		noEffect := status.Code == http.StatusTooManyRequests ||
-			(strings.Contains(status.Text, "No cluster leader") && !strings.Contains(status.Text, "may or may not"))
+			(strings.Contains(status.Text, "No cluster leader") && status.Reason != fault.UnconfirmedWrite)
 		if attempt == attempts || timeouts == 2 || (!repeatable && !noEffect) {
 			return meta, unusable{err}
 		}
@@ -115,13 +116,12 @@ func temporary(err error) bool {
 		_, network := errors.AsType[net.Error](err)
 		return network || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	case http.StatusInternalServerError: // Consul also returns 500 for invalid entries
-		for _, text := range []string{"No cluster leader", "leadership lost",
-			"No known Consul servers", "may or may not have happened", "rpc error getting client"} {
+		for _, text := range []string{"No cluster leader", "leadership lost", "No known Consul servers", "rpc error getting client"} {
 			if strings.Contains(status.Text, text) {
 				return true
 			}
 		}
-		return false
+		return status.Reason == fault.UnconfirmedWrite
 	default:
 		return status.Code == http.StatusTooManyRequests || status.Code >= http.StatusBadGateway
 	}

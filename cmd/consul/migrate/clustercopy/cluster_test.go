@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/internal/fault"
 )
 
 // scripted answers each path with "STATUS BODY"; answers that are separated by "|" come in turn.
@@ -34,6 +35,10 @@ func (s scripted) RoundTrip(r *http.Request) (*http.Response, error) {
 	case "slow":
 		<-r.Context().Done()
 		return nil, r.Context().Err()
+	case "unconfirmed":
+		w.Header().Set(fault.ReasonHeader, string(fault.UnconfirmedWrite))
+		w.WriteHeader(http.StatusInternalServerError)
+		fmt.Fprint(w, body)
 	case "filtered":
 		w.Header().Set("X-Consul-Results-Filtered-By-ACLs", "true")
 		fmt.Fprint(w, body)
@@ -67,6 +72,10 @@ func TestBadInput(t *testing.T) {
 		{"a 404 makes no agent external", externalNodes(), scripted{"/v1/health/state/any": "404"}, nil, "the source: status 404"},
 		{"a creation that may have happened", queries(), scripted{"/v1/query": `200 [{"ID":"1"}]`},
 			scripted{"/v1/query": "200 []|500 No cluster leader; the change may or may not have happened|200"}, "fatal the destination"},
+		{"a creation that may have happened, reworded", queries(), scripted{"/v1/query": `200 [{"ID":"1"}]`},
+			scripted{"/v1/query": "200 []|unconfirmed No cluster leader, new words|200"}, "fatal the destination"},
+		{"an unconfirmed write of a key is repeated", keys(), scripted{kv: a},
+			scripted{"/v1/txn": "unconfirmed new words|unconfirmed new words|200 {}"}, "create a;"},
 		{"one key is refused", keys(), scripted{kv: ab}, scripted{"/v1/txn": "409|409 long|200 {}"}, `create a the destination: status 409 "long"; create b;`},
 		{"name is not UTF-8", keys(), scripted{kv: `200 [{"Key":"\ufffd"}]`, "/v1/txn": "409"}, nil, "blocked \uFFFD the key's name is not UTF-8"},
 		{"locked here", keys(), scripted{kv: a}, scripted{kv: `200 [{"Key":"a","Flags":1,"Session":"s"}]`}, "blocked a in the destination a session"},
