@@ -7,6 +7,13 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
+const (
+	// CheckedHere ends a warning that may not apply on a different machine.
+	CheckedHere = " (checked on this machine)"
+	// SkippedFile begins a warning about a file that the agent does not read.
+	SkippedFile = "skipping file "
+)
+
 // findings collects errors and warnings with their positions.
 type findings struct {
 	where     hclconf.Found
@@ -69,7 +76,7 @@ func (f *findings) warnf(key, format string, args ...any) {
 // CheckOnly mode and an error otherwise.
 func (f *findings) network(key, format string, args ...any) {
 	if f.checkOnly {
-		f.warnf(key, "%s", fmt.Sprintf(format, args...)+" (checked on this machine)")
+		f.warnf(key, "%s", fmt.Sprintf(format, args...)+CheckedHere)
 		return
 	}
 	f.passingf(key, format, args...)
@@ -82,5 +89,5 @@ func (f *findings) err() error {
 	case 1:
 		return errors.New(f.errs[0])
 	}
-	return errors.New(counted(f.errs))
+	return problemList{errors.New(counted(f.errs)), f.errs}
 }

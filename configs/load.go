@@ -89,7 +89,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 	l.imageVariables(host)
 	l.takeFlags()
 	if len(l.errs) > 0 {
-		return nil, nil, invalid(errors.Join(l.errs...), len(l.errs) > l.passing)
+		return nil, nil, invalid(joinProblems(l.errs), len(l.errs) > l.passing)
 	}
 	l.implied()
 	found := &findings{where: l.where, checkOnly: in.CheckOnly, warnings: l.warnings}
@@ -189,13 +189,12 @@ func (l *loader) path(path string) {
 			continue
 		}
 		if hclconf.IsMacMetadata(full) {
-			l.warnings = append(l.warnings, fmt.Sprintf("skipping file %s, which is metadata of macOS; delete it", full))
+			l.warnings = append(l.warnings, SkippedFile+full+", which is metadata of macOS; delete it")
 			continue
 		}
 		format := l.format(full)
 		if format == "" || !info.Mode().IsRegular() {
-			l.warnings = append(l.warnings,
-				fmt.Sprintf("skipping file %s, extension must be .hcl or .json, or config format must be set", full))
+			l.warnings = append(l.warnings, SkippedFile+full+", extension must be .hcl or .json, or config format must be set")
 			continue
 		}
 		l.file(full, format)

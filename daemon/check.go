@@ -72,7 +72,7 @@ func CheckFiles(s *configs.Settings) (warnings []string, err error) {
 	missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 	err = s.Place(err)
 	if missing {
-		return append(httpsWarnings(s), err.Error()+" (checked on this machine)"), nil
+		return append(httpsWarnings(s), err.Error()+configs.CheckedHere), nil
 	}
 	return httpsWarnings(s), err
 }

@@ -32,14 +32,15 @@ func (k kind) wrap(err error) error { return fault.InKey(k.block, "%s: %w", k.bl
 
 // loaded holds one protocol's parsed and validated settings. It is immutable.
 type loaded struct {
-	part     Part
-	min      uint16
-	suites   []uint16
-	curves   []tls.CurveID    // empty selects Go's defaults
-	roots    *x509.CertPool   // nil if no CA is configured
-	cert     *tls.Certificate // nil without a certificate
-	warnings []string
-	identity Identity // zero without identity_dir
+	part         Part
+	min          uint16
+	suites       []uint16
+	curves       []tls.CurveID    // empty selects Go's defaults
+	roots        *x509.CertPool   // nil if no CA is configured
+	cert         *tls.Certificate // nil without a certificate
+	warnings     []string
+	certWarnings []string // the warnings that are about the certificate in cert_file
+	identity     Identity // zero without identity_dir
 
 	authorityEnd time.Time // zero if no CA is configured
 }
@@ -227,6 +228,10 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 	say := func(format string, args ...any) {
 		l.warnings = append(l.warnings, k.block+": "+fmt.Sprintf(format, args...))
 	}
+	sayOfCert := func(format string, args ...any) {
+		say(format, args...)
+		l.certWarnings = append(l.certWarnings, l.warnings[len(l.warnings)-1])
+	}
 	if len(weak) > 0 {
 		say("tls_cipher_suites has suites that are no longer safe; remove %s", strings.Join(weak, ", "))
 	}
@@ -237,11 +242,11 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 		leaf := l.cert.Leaf
 		switch err := l.verify(l.cert.Certificate, "", x509.ExtKeyUsageAny, now); {
 		case now.After(leaf.NotAfter):
-			say("cert_file %s expired on %s, so other agents refuse it; create a new one", l.part.CertFile, day(leaf.NotAfter))
+			sayOfCert("cert_file %s expired on %s, so other agents refuse it; create a new one", l.part.CertFile, day(leaf.NotAfter))
 		case now.Before(leaf.NotBefore):
-			say("cert_file %s is not valid before %s; check this machine's clock", l.part.CertFile, day(leaf.NotBefore))
+			sayOfCert("cert_file %s is not valid before %s; check this machine's clock", l.part.CertFile, day(leaf.NotBefore))
 		case l.roots != nil && err != nil:
-			say("cert_file %s is not signed by an authority in ca_file or ca_path, so agents that trust only these refuse it: %v",
+			sayOfCert("cert_file %s is not signed by an authority in ca_file or ca_path, so agents that trust only these refuse it: %v",
 				l.part.CertFile, err)
 		}
 		if info, err := os.Stat(l.part.KeyFile); err == nil && info.Mode().Perm()&0o007 != 0 {
@@ -252,7 +257,7 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 		return
 	}
 	if name := cfg.serverName(cfg.Datacenter); cfg.Server && l.cert != nil && l.cert.Leaf.VerifyHostname(name) != nil {
-		say("cert_file %s is not valid for the name %s, so servers that use TLS will not let this one join raft; "+
+		sayOfCert("cert_file %s is not valid for the name %s, so servers that use TLS will not let this one join raft; "+
 			"create it with that name", l.part.CertFile, name)
 	}
 	if l.cert != nil && !l.part.VerifyIncoming {

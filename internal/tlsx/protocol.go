@@ -61,6 +61,13 @@ func (s *Settings) Warnings() []string {
 	return all
 }
 
+// IsCertificateWarning reports whether one of the Warnings says that peers will refuse the certificate in cert_file.
+func (s *Settings) IsCertificateWarning(warning string) bool {
+	return slices.ContainsFunc([]*Protocol{s.InternalRPC, s.HTTPS, s.GRPC}, func(d *Protocol) bool {
+		return slices.Contains(d.now.Load().certWarnings, warning)
+	})
+}
+
 // Protocol provides the TLS configurations for one protocol. A nil Protocol means TLS is disabled.
 type Protocol struct {
 	kind kind

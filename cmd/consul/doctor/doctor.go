@@ -200,20 +200,14 @@ func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
 		p.configuration(warnings, len(faults) == 0)
 		return
 	}
-	for line := range strings.SplitSeq(strings.TrimSpace(err.Error()), "\n") {
-		if line = strings.TrimPrefix(strings.TrimSpace(line), "* "); line == "" || strings.HasSuffix(line, "errors occurred:") {
-			continue
-		}
+	for _, line := range configs.Problems(err) {
 		p.fault("configuration", "correct the file, because the agent cannot start with it; then run: consul validate", "%s", line)
 	}
 }
 
-// checkedHere is the suffix of address warnings that may not apply on a different machine.
-const checkedHere = " (checked on this machine)"
-
 func (p *checker) configuration(warnings []string, clean bool) {
 	for _, w := range warnings {
-		if text, network := strings.CutSuffix(w, checkedHere); network {
+		if text, network := strings.CutSuffix(w, configs.CheckedHere); network {
 			p.fault("addresses",
 				"set the key to one address of this machine (a template such as {{ GetPrivateIP }} finds one); "+
 					"if the right address is missing, add it to its interface", "%s", text)
@@ -221,7 +215,7 @@ func (p *checker) configuration(warnings []string, clean bool) {
 		}
 		clean = false
 		cure := "look up the key in docs/reference/configuration.md"
-		if strings.HasPrefix(w, "skipping file ") {
+		if strings.HasPrefix(w, configs.SkippedFile) {
 			cure = "if the agent should read the file, rename it; otherwise move it to another directory"
 		}
 		p.advise("configuration", cure, "%s", w)

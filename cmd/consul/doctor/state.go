@@ -253,7 +253,7 @@ func (p *checker) certificates(context.Context) {
 	bad := false
 	for _, w := range settings.Warnings() {
 		switch {
-		case strings.Contains(w, ": cert_file "):
+		case settings.IsCertificateWarning(w):
 			bad = true
 			p.fault("certificates",
 				"create a new one: consul tls cert create -server -dc "+p.Node.Datacenter+
