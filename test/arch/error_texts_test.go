@@ -39,9 +39,10 @@ var textMatchers = map[string]string{
 	"store.isUnused":              "raft",
 
 	// These work with any wording.
-	"httpapi/ui.errorLine":          "any error; it looks for quoted names in the edited document",
-	"internal/fault.Split":          "errors.Join",
-	"model/dnszone/zonefile.Locate": "dnszone.SetError, which also formats the pattern",
+	"cmd/consul/migrate/takeover.withOrigins": "any error; it replaces the paths of files",
+	"httpapi/ui.errorLine":                    "any error; it looks for quoted names in the edited document",
+	"internal/fault.Split":                    "errors.Join",
+	"model/dnszone/zonefile.Locate":           "dnszone.SetError, which also formats the pattern",
 }
 
 // TestNoDecisionByErrorText checks that only the fallback and the listed functions match the text of an error.
@@ -55,16 +56,20 @@ func TestNoDecisionByErrorText(t *testing.T) {
 		addConstants(constants[f.pkg], f.file)
 	}
 	unused := maps.Clone(textMatchers)
-	for _, f := range tr.files {
-		if f.test || topFolder(f.path) == "test" || f.path == oldPeersFile {
-			continue
-		}
+	product := slices.DeleteFunc(slices.Clone(tr.files), func(f source) bool {
+		return f.test || topFolder(f.path) == "test" || f.path == oldPeersFile
+	})
+	passed := map[argument]bool{}
+	for _, f := range product {
+		addPassedTexts(passed, f.file)
+	}
+	for _, f := range product {
 		for _, d := range f.file.Decls {
 			name := f.pkg
 			if fn, ok := d.(*ast.FuncDecl); ok {
 				name += "." + fn.Name.Name
 			}
-			for _, n := range textMatches(d, constants[f.pkg]) {
+			for _, n := range textMatches(d, constants[f.pkg], passed) {
 				delete(unused, name)
 				if textMatchers[name] == "" {
 					t.Errorf("%s: %s depends on the text of an error; use errors.Is, with a fault.Reason if necessary", tr.at(n), name)
@@ -79,20 +84,23 @@ func TestNoDecisionByErrorText(t *testing.T) {
 
 func TestTextMatches(t *testing.T) {
 	for code, want := range map[string]int{
-		`if err.Error() == "Query not found" {}`:                      1,
-		`if known != err.Error() {}`:                                  1,
-		`if err.Error() != acl.ErrNoToken().Error() {}`:               1,
-		`if strings.Contains(p.Text, acl.ErrNoToken().Error()) {}`:    1,
-		`if strings.Contains(strings.ToLower(err.Error()), "no") {}`:  1,
-		`if strings.HasPrefix(fmt.Sprint(err), "no") {}`:              1,
-		`text := err.Error(); if strings.HasSuffix(text, known) {}`:   1,
-		`if strings.Contains(reply.Error, "no") {}`:                   1,
-		`if strings.Contains(status.Body, "no") {}`:                   1,
-		`if pattern.MatchString(err.Error()) {}`:                      1,
-		`switch err.Error() { case "no": }`:                           1,
-		`if errors.Is(err, fault.UnknownQuery) { log(err.Error()) }`:  0,
-		`if err.Error() != logged || reply.Error != "" {}`:            0,
-		`if future.Error() != nil || strings.Contains(name, "no") {}`: 0,
+		`if err.Error() == "Query not found" {}`:                              1,
+		`if known != err.Error() {}`:                                          1,
+		`if err.Error() != acl.ErrNoToken().Error() {}`:                       1,
+		`if strings.Contains(p.Text, acl.ErrNoToken().Error()) {}`:            1,
+		`if strings.Contains(strings.ToLower(err.Error()), "no") {}`:          1,
+		`if strings.HasPrefix(fmt.Sprint(err), "no") {}`:                      1,
+		`text := err.Error(); if strings.HasSuffix(text, known) {}`:           1,
+		`if strings.Contains(reply.Error, "no") {}`:                           1,
+		`if strings.Contains(status.Body, "no") {}`:                           1,
+		`if pattern.MatchString(err.Error()) {}`:                              1,
+		`switch err.Error() { case "no": }`:                                   1,
+		`g(1, err.Error()) }; func g(n int, s string) { strings.Cut(s, "no")`: 1,
+		`s := err.Error(); x.g(s) }; func (x T) g(s string) { _ = s == known`: 1,
+		`g(err.Error(), name) }; func g(s, t string) { strings.Cut(t, "no")`:  0,
+		`if errors.Is(err, fault.UnknownQuery) { log(err.Error()) }`:          0,
+		`if err.Error() != logged || reply.Error != "" {}`:                    0,
+		`if future.Error() != nil || strings.Contains(name, "no") {}`:         0,
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), "", `package p; const known = "no"; func f() {`+code+`}`, 0)
 		if err != nil {
@@ -100,7 +108,12 @@ func TestTextMatches(t *testing.T) {
 		}
 		constants := map[string]bool{}
 		addConstants(constants, file)
-		if got := len(textMatches(file, constants)); got != want {
+		passed, got := map[argument]bool{}, 0
+		addPassedTexts(passed, file)
+		for _, d := range file.Decls {
+			got += len(textMatches(d, constants, passed))
+		}
+		if got != want {
 			t.Errorf("textMatches(%s) found %d matches, want %d", code, got, want)
 		}
 	}
@@ -119,11 +132,51 @@ func addConstants(names map[string]bool, file *ast.File) {
 	})
 }
 
+// argument identifies a parameter by its position and the name of its function, in any package.
+type argument struct {
+	function string
+	position int
+}
+
+// addPassedTexts adds the parameters to which a call in file passes the text of an error.
+func addPassedTexts(passed map[argument]bool, file *ast.File) {
+	var texts errorTexts
+	ast.Inspect(file, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.File, *ast.FuncDecl:
+			texts = errorTexts{}
+		case *ast.AssignStmt:
+			texts.assign(n)
+		case *ast.CallExpr:
+			receiver, name := calledName(n)
+			if id, ok := n.Fun.(*ast.Ident); ok {
+				name = id.Name
+			}
+			isLibrary := isName(receiver, "strings") || isName(receiver, "errors")
+			for i, arg := range n.Args {
+				if texts.has(arg) && !isLibrary {
+					passed[argument{name, i}] = true
+				}
+			}
+		}
+		return true
+	})
+}
+
 // textMatches returns the expressions in decl that search the text of an error, or compare it with a fixed text. Comparing it with a
-// variable is allowed, because that only detects a repeated error. The search follows a text through local variables, but not into
-// other functions.
-func textMatches(decl ast.Node, constants map[string]bool) (found []ast.Node) {
+// variable is allowed, because that only detects a repeated error. The search follows a text through local variables, and into the
+// function that gets it as an argument, but no further.
+func textMatches(decl ast.Decl, constants map[string]bool, passed map[argument]bool) (found []ast.Node) {
 	texts := errorTexts{}
+	if fn, ok := decl.(*ast.FuncDecl); ok {
+		var parameters []*ast.Ident
+		for _, field := range fn.Type.Params.List {
+			parameters = append(parameters, field.Names...)
+		}
+		for i, p := range parameters {
+			texts[p.Name] = passed[argument{fn.Name.Name, i}]
+		}
+	}
 	isFixed := func(e ast.Expr) bool {
 		switch e := e.(type) {
 		case *ast.BasicLit:
@@ -143,11 +196,7 @@ func textMatches(decl ast.Node, constants map[string]bool) (found []ast.Node) {
 		matches := false
 		switch n := n.(type) {
 		case *ast.AssignStmt:
-			for i, value := range n.Rhs {
-				if id, ok := n.Lhs[i].(*ast.Ident); ok && texts.has(value) {
-					texts[id.Name] = true
-				}
-			}
+			texts.assign(n)
 		case *ast.SwitchStmt:
 			matches = texts.has(n.Tag)
 		case *ast.BinaryExpr:
@@ -168,6 +217,15 @@ func textMatches(decl ast.Node, constants map[string]bool) (found []ast.Node) {
 
 // errorTexts is the set of local variables that hold the text of an error.
 type errorTexts map[string]bool
+
+// assign adds the variables that get the text of an error in s.
+func (texts errorTexts) assign(s *ast.AssignStmt) {
+	for i, value := range s.Rhs {
+		if id, ok := s.Lhs[i].(*ast.Ident); ok && texts.has(value) {
+			texts[id.Name] = true
+		}
+	}
+}
 
 // has reports whether e is the text of an error. That includes the body of a failed HTTP request, by convention called status.
 func (texts errorTexts) has(e ast.Expr) bool {
