@@ -74,7 +74,11 @@ func (h handlers) undo(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := rpc.Call(r.Context(), h.Caller, rpc.RevisionUndo, &rpc.UndoRequest{Target: edge.Target(r), ID: id, DryRun: dry})
+	in := &rpc.UndoRequest{Target: edge.Target(r), ID: id, DryRun: dry}
+	if in.SkipPreview, err = edge.Bool(r, "skip-preview"); err != nil {
+		return nil, err
+	}
+	out, err := rpc.Call(r.Context(), h.Caller, rpc.RevisionUndo, in)
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,11 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 	}
 	u := s.newUndoing(v, r, in.Target)
 	u.Effect = history.Compare(entryFor(v, r, in.ID.Datacenter), r.After, r.Before)
-	err = u.run(ctx, in.DryRun)
+	if in.SkipPreview && !in.DryRun {
+		err = u.write(store.WithUndo(ctx, store.Undo{Revision: r}))
+	} else {
+		err = u.run(ctx, in.DryRun)
+	}
 	switch {
 	case errors.Is(err, store.ErrChangedSince):
 		return nil, fault.Newf(fault.Conflict, `%s has changed since change %s: undo the later changes first, which "consul history" lists`,
@@ -47,7 +51,8 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 	return &u.UndoReply, nil
 }
 
-// run performs the undo. It always begins with a dry run, because the risks can be found only before the write.
+// run performs the undo with a preview. It begins with a dry run, because the risks can be found only before the write. The preview
+// only adds notes: the write itself refuses an object that has changed.
 func (u *undoing) run(ctx context.Context, dryRun bool) error {
 	if err := u.write(store.WithUndo(ctx, store.Undo{Revision: u.r, DryRun: true})); err != nil && !errors.Is(err, store.ErrDryRun) {
 		return err
