@@ -40,7 +40,7 @@ copy_configuration() {
 		rm -f "$config/agent.hcl.new"
 	else
 		install -m 0640 $sample "$config/agent.hcl.new"
-		echo "$config/agent.hcl was changed and stays as it is; the new version is $config/agent.hcl.new"
+		echo "$config/agent.hcl differs from this release's version and was kept; the new version is $config/agent.hcl.new"
 	fi
 }
 

@@ -1,10 +1,10 @@
-# Sample services: three instances of "web" and a primary "db". Ask for them:
+# Sample services: three instances of "web" and a primary "db". To look them up:
 #
 #   dig @127.0.0.1 -p 8600 web.service.dc1.consul SRV
 #   dig @127.0.0.1 -p 8600 primary.db.service.dc1.consul
 #
-# Their checks wait for reports, so that no program needs to run. Turn exactly
-# one instance critical and back:
+# The "web" instances have TTL checks, so no real program needs to run. To mark
+# one instance as critical, and then as passing again:
 #
 #   curl -X PUT http://127.0.0.1:8500/v1/agent/check/fail/service:web-2
 #   curl -X PUT http://127.0.0.1:8500/v1/agent/check/pass/service:web-2
@@ -42,7 +42,7 @@ service {
   tags = ["v2"]
   meta { release = "canary" }
 
-  # its share among the others, while passing and while warning
+  # The relative weight of this instance, for each status of its checks.
   weights {
     passing = 1
     warning = 1
@@ -60,7 +60,7 @@ service {
   port = 5432
   tags = ["primary"]
 
-  # A real check connects to the port:
+  # For a real database, add a check that connects to the port:
   # check {
   #   tcp      = "127.0.0.1:5432"
   #   interval = "10s"
@@ -68,7 +68,8 @@ service {
   # }
 }
 
-# A check of the whole node: while it fails, no service of this node is given out.
+# This check applies to the whole node. While it is critical, DNS returns none of
+# the node's services.
 #
 # check {
 #   id       = "disk"
