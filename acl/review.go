@@ -75,7 +75,7 @@ func (r Review) Conditions() (l condition.List) {
 		}
 	}
 	if len(l) == 0 {
-		l.Add(condition.OK, "tokens", "", "the agent's tokens can do their work")
+		l.Add(condition.OK, "tokens", "", "the agent's tokens have the permissions that they need")
 	}
 	return l
 }

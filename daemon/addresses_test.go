@@ -136,7 +136,7 @@ func TestLostAddressIsWithdrawn(t *testing.T) {
 		c.lose(client, "tun0", "10.8.0.7")
 		c.wantNode(client, "10.0.0.2 _lost_address serfHealth")
 		c.wantLogged(client, "has lost an advertised address", 1)
-		c.wantLogged(client, "the node's name and a LastResort may still give it", 1)
+		c.wantLogged(client, "the node's name, and a LastResort, may still return the address", 1)
 		c.wantLogged(client, "cannot move", 1)
 		c.wantLogged(client, "gossip does not reach", 0)
 		c.wantLogged(server, "gossip does not reach", 0)

@@ -34,7 +34,7 @@ func TestStatusOfRemovedServices(t *testing.T) {
 
 		f.must("app1", "PUT /v1/catalog/deregister", `{"Node": "east"}`)
 		f.wantStatusAs("app2", f.root, "", situation.Degraded, "12 services were removed", "by the token", "svc3",
-			"Instances of an agent", "snapshot restore -only=external-services")
+			"Instances that were registered with an agent", "snapshot restore -only=external-services")
 		f.wantStatus("app2", "", situation.Degraded, "by a token;")
 		f.registerExternal("app1", 7)
 		f.wantStatus("app2", "", situation.Healthy)
@@ -59,7 +59,7 @@ func TestStatusOfEmptiedZone(t *testing.T) {
 		f.wantStatus("app2", "", situation.Healthy)
 		write("delete", "AAAA", "")
 		f.wantStatusAs("app2", f.root, "", situation.Degraded, "12 names of the DNS zone corp.example were removed",
-			"also takes back the records that the author has added", `"Next":"consul undo -zone=corp.example -token-id=`, " -since="+began)
+			"also reverts the records that the same author has added", `"Next":"consul undo -zone=corp.example -token-id=`, " -since="+began)
 		f.wantStatus("app2", "", situation.Degraded, "acl:read")
 		f.wantStatusAs("app2", f.root, "/name/H3.corp.example", situation.Down, "record of h3.corp.example was removed at")
 		f.wantText("app2", f.root, explainPath+"h3.corp.example", "record of h3.corp.example was removed at")
@@ -146,7 +146,7 @@ func TestMassRemovalInCopiedZone(t *testing.T) {
 		f.wait(10 * time.Second)
 		p.Set(2, records[0])
 		f.wait(11 * time.Minute)
-		f.wantStatusAs("fra1", f.root, "", situation.Degraded, "11 names of the DNS zone", "back at its primary")
+		f.wantStatusAs("fra1", f.root, "", situation.Degraded, "11 names of the DNS zone", "restore the records on its primary")
 		f.wantStatusAs("ams1", f.root, "", situation.Degraded, "11 names of the DNS zone", "in the primary datacenter fra")
 		p.Set(3, records...)
 		f.wait(11 * time.Minute)

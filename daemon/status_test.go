@@ -62,13 +62,13 @@ func TestStatusOfChecks(t *testing.T) {
 		f.wantStatus("app2", "/name/app2", situation.Healthy)
 		f.wantStatus("app2", "/name/wbe", situation.Unknown, "spelling")
 		f.must("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "web", "LastResort": "critical", "LastResortBelow": 60}`)
-		f.wantStatus("app2", "", situation.Degraded, "too few instances are healthy for LastResortBelow")
-		f.wantStatus("app2", "/name/web", situation.Degraded, "too few instances are healthy for LastResortBelow", `"Answers":{"fra":2}`)
+		f.wantStatus("app2", "", situation.Degraded, "healthy instances is below LastResortBelow")
+		f.wantStatus("app2", "/name/web", situation.Degraded, "healthy instances is below LastResortBelow", `"Answers":{"fra":2}`)
 		f.must("fra1", "DELETE /v1/config/traffic-policy/web", "")
 		fail("app2")
 		f.wantStatus("app2", "", situation.Down, "refused on app1 and app2", "LastResort", `"Mass":true`)
 		f.wantStatusAs("app2", "", "", situation.Unknown, "the token lacks")
-		f.wantStatusAs("app2", "wrong", "", situation.Unknown, "the token is refused")
+		f.wantStatusAs("app2", "wrong", "", situation.Unknown, "the token was refused")
 		if body, _ := f.request("app2", "", "GET "+situation.NamePath+"web", ""); strings.Contains(body, "app1") {
 			t.Errorf("a stranger sees an instance: %s", body)
 		}
@@ -142,19 +142,19 @@ func TestStatusOfDeletedDNSToken(t *testing.T) {
 func TestStatusBehindFirewall(t *testing.T) {
 	withStatusFleet(t, func(f *fleet) {
 		f.must("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "*", "MaxStale": "5s"}`)
-		f.wantStatus("app2", "", situation.Healthy, "will be SERVFAIL")
+		f.wantStatus("app2", "", situation.Healthy, "will return SERVFAIL")
 		server, client := f.nodes["fra1"].ip, f.nodes["app1"].ip
 		f.net.Reset(client, server)
 		f.net.CutPort(client, server, 8300)
-		f.wantStatus("app1", "", situation.Down, "gossip finds 1 alive", "firewall")
-		f.wantStatus("app2", "", situation.Down, "connected to no server", "app1", "firewall", "stale now are SERVFAIL")
+		f.wantStatus("app1", "", situation.Down, "gossip reports 1 as alive", "firewall")
+		f.wantStatus("app2", "", situation.Down, "not connected to any server", "app1", "firewall", "stale for longer return SERVFAIL")
 		_, err := f.request("app1", f.root, "GET /v1/agent/self", "")
 		f.wantRefusal(err, "403 Permission denied: the agent cannot check the token")
 
 		f.net.Cut(client, server)
 		f.net.Cut(f.nodes["app2"].ip, server)
 		f.wantStatusAs("fra1", f.root, "", situation.Down, "on app1 and app2", "firewall", "LastResort", `"Mass":true`)
-		f.wantStatusAs("app2", "", "", situation.Down, "no server answers calls or gossip")
+		f.wantStatusAs("app2", "", "", situation.Down, "no server answers RPC or gossip")
 	})
 }
 

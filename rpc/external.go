@@ -84,7 +84,7 @@ func (s ExternalStatusReply) Conditions() (l condition.List) {
 			"no agent runs the external checks, so their status stays as it is (checks: %d)", s.Checks)
 	case len(s.Checkers) == 1:
 		l.Add(condition.Advice, topic, "set external_checks.enabled on a second agent",
-			"only %s runs the external checks, so a fault of its network would fail them all (checks: %d)", s.Checkers[0].Node, s.Checks)
+			"only %s runs the external checks, so a fault in its network would make them all fail (checks: %d)", s.Checkers[0].Node, s.Checks)
 	default:
 		l.Add(condition.OK, topic, "", "%d checkers share the external checks (checks: %d)", len(s.Checkers), s.Checks)
 	}

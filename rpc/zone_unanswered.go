@@ -109,7 +109,7 @@ func (r UnansweredReply) Conditions() (l condition.List) {
 		l.Add(severity, "zones", cure, "%s", u.Problem())
 	}
 	if more := len(r.Zones) - maxNamed; more > 0 {
-		l.Add(condition.Advice, "zones", "correct those above, and run this command again", "there are %d more such findings", more)
+		l.Add(condition.Advice, "zones", "correct the problems above, and run this command again", "there are %d more such findings", more)
 	}
 	if len(r.NotAsked) > 0 {
 		l.Add(condition.Advice, "zones", "run this command again later, or in that datacenter",

@@ -21,7 +21,7 @@ const (
 )
 
 // Effect describes how a lost address affects DNS. The log and "consul doctor" both print this text.
-const Effect = "services at that address leave DNS, but the node's name and a LastResort may still give it"
+const Effect = "services at that address leave DNS, but lookups of the node's name, and a LastResort, may still return the address"
 
 // Machine reads the addresses of this machine.
 type Machine interface {

@@ -81,7 +81,7 @@ func (s Source) Conditions() (l condition.List) {
 		l.Add(condition.Advice, "sources", "correct this object; the others are not affected", "%s: %s: %s", s.Name, problem.Object, problem.Error)
 	}
 	if more := s.Troubled - len(s.Problems); more > 0 {
-		l.Add(condition.Advice, "sources", "the agent's log has a line for each", "%s has further objects with a problem: %d", s.Name, more)
+		l.Add(condition.Advice, "sources", "the agent's log has a line for each", "%s has more objects with a problem: %d", s.Name, more)
 	}
 	return l
 }

@@ -206,7 +206,7 @@ func TestEnrollExistingCluster(t *testing.T) {
 	adopt := func(dir string) string {
 		return fmt.Sprintf("init -existing -ca=%s/consul-agent-ca.pem -key=%[1]s/consul-agent-ca-key.pem", dir)
 	}
-	one.setUp("init", "", 1, "has a configuration already")
+	one.setUp("init", "", 1, "is already configured")
 	one.setUp(adopt(other), "", 1, "do not trust")
 	two.setUp(adopt(certs), "", 1, "not a server of the primary")
 	one.setUp(adopt(certs), "", 0, "Restart the agent")

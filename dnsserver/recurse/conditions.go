@@ -19,7 +19,7 @@ func (all Statuses) Conditions() (l condition.List) {
 		case s.Health == Self:
 			l.Add(condition.Advice, topic, "make sure that the zone has other servers", "%s is this agent itself, and is left out", s.label())
 		case s.Health == Down:
-			l.Add(condition.Degraded, topic, "check the server and the way to it, or correct its address",
+			l.Add(condition.Degraded, topic, "check the server and the network path to it, or correct its address",
 				"%s does not answer: %s", s.label(), cmp.Or(s.ProbeError, s.LastError))
 		case s.ProbeError != "":
 			l.Add(condition.Advice, topic, "check that the server resolves names for this agent's address",

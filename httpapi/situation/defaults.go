@@ -15,7 +15,7 @@ import (
 )
 
 // lookBack is the next step for a fault that a write may have caused.
-const lookBack = `"consul history" shows what has changed, and "consul undo ID" takes a mistake back`
+const lookBack = `"consul history" shows what has changed, and "consul undo ID" reverts a mistake`
 
 // readDefaults checks the traffic policy "*", which can leave many names without answers while all checks pass. It runs last,
 // because the effect of MaxStale depends on the other findings.
@@ -35,9 +35,9 @@ func (r *reportBuilder) readDefaults(ctx context.Context) {
 		p = cmp.Or(e.Body.TrafficPolicy, p)
 	}
 	if p.MaxStale != nil && *p.MaxStale > 0 {
-		state, text := Note, "so all names will be SERVFAIL in an outage"
+		state, text := Note, "so all lookups will return SERVFAIL in a longer outage"
 		if r.someStale.Load() || !r.report.Servers.Leader {
-			state, text = Down, "so the names that are stale now are SERVFAIL"
+			state, text = Down, "so lookups of names that have been stale for longer return SERVFAIL"
 		}
 		r.aboutDefaults(state, fmt.Sprintf("sets MaxStale to %s, %s", time.Duration(*p.MaxStale), text))
 	}

@@ -93,9 +93,10 @@ func (r *reportBuilder) readService(ctx context.Context, d *Detail) error {
 	case summary.Down:
 		r.readImpacts(ctx, []string{r.Name})
 		text := r.withImpact(summary.Few([]string{r.Name}), "no instance is healthy")
-		r.add(Finding{State: Down, Topic: TopicChecks, Subject: r.Name, Text: text, Next: "repair one; " + lastResort})
+		r.add(Finding{State: Down, Topic: TopicChecks, Subject: r.Name, Text: text, Next: "repair an instance; " + lastResort})
 	case summary.Degraded:
-		r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: r.Name, Text: "some checks fail or warn", Next: "repair those instances"})
+		r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: r.Name, Text: "some checks fail or warn",
+			Next: "repair the affected instances"})
 		r.readThresholds(ctx, []string{r.Name})
 	}
 	return nil
@@ -126,12 +127,12 @@ func (r *reportBuilder) readNode(ctx context.Context, d *Detail) error {
 		d.Verdict, text = summary.Degraded, "checks of its services fail or warn"
 	}
 	if state := State(d.Verdict); state == Down || state == Degraded {
-		r.add(Finding{State: state, Topic: TopicChecks, Subject: r.Name, Text: text, Next: "check that machine, and run there: consul doctor"})
+		r.add(Finding{State: state, Topic: TopicChecks, Subject: r.Name, Text: text, Next: `check that machine, and run "consul doctor" on it`})
 	}
 	return nil
 }
 
-const addAgain = `if that was a mistake, register or add it again; after a mass removal, "consul status" shows the repair`
+const addAgain = `if that was a mistake, register or add it again; after a mass removal, "consul status" shows how to repair it`
 
 // readRemovedNamesake reports a removed service that had the same name as the node. While that service existed, the same query
 // showed the service instead.
@@ -155,7 +156,7 @@ func (r *reportBuilder) readAnswers(ctx context.Context, d *Detail) {
 		d.Answers[t.Datacenter] += len(t.Instances)
 	}
 	f := Finding{State: Down, Topic: TopicPolicy, Subject: r.Name, Text: "its name has no answer",
-		Next: `"consul explain" says why for the DNS name; ` + lookBack}
+		Next: `"consul explain" with the DNS name shows the reason; ` + lookBack}
 	if len(s.Used) > 0 || d.Verdict == summary.Down {
 		return
 	}
@@ -175,7 +176,7 @@ func (r *reportBuilder) readAnswers(ctx context.Context, d *Detail) {
 		f.Topic, f.Text, f.Next = TopicRemovals, removal, addAgain
 	case len(d.Instances) > 0 && !slices.ContainsFunc(d.Instances, func(i Instance) bool { return i.Status != catalog.Maintenance }):
 		f.State, f.Text = Note, f.Text+", because all instances are in maintenance"
-		f.Next = `end it with "consul maint -disable" at their agents`
+		f.Next = `to end the maintenance, run "consul maint -disable" on their machines`
 	case s.Doubt != nil:
 		f.Text += ": " + s.Doubt.Error()
 	case d.Verdict == "" && !r.reads(acl.Service, r.Name):
@@ -184,7 +185,8 @@ func (r *reportBuilder) readAnswers(ctx context.Context, d *Detail) {
 		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter
 		f.Next = "check the spelling; for the DNS name of a record or a query, run: consul explain " + argument(r.Name)
 	case d.Verdict == "":
-		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter+", and no traffic policy leads elsewhere"
+		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter+
+			", and no traffic policy sends its lookups elsewhere"
 		f.Next = "check the spelling with: consul catalog services; " + lookBack
 	default:
 		d.Verdict = summary.Down

@@ -187,9 +187,10 @@ func (r *reportBuilder) readToken(req *http.Request) {
 	}
 	switch {
 	case errors.Is(err, fault.Denied):
-		f.Text = "little is checked, because the token is refused: " + err.Error()
+		f.Text = "most checks were skipped, because the token was refused: " + err.Error()
 	case err != nil || acl.Assumed(who.Rules):
-		f.Text, f.Next = "little is checked, because no server can check the token", "bring back the servers, or those of the primary datacenter"
+		f.Text, f.Next = "most checks were skipped, because no server can verify the token",
+			"bring back the servers of this datacenter or of the primary datacenter"
 	default:
 		r.who = who
 		var lacks []string

@@ -39,7 +39,7 @@ func (r *reportBuilder) readRedirects(ctx context.Context) {
 	}
 	if len(empty) > 0 {
 		r.add(Finding{State: Down, Topic: TopicPolicy, Title: "A service resolver leaves a name without an answer",
-			Text: "a service-resolver leads these names to no healthy instance: " + phrase(empty), Next: lookBack})
+			Text: "a service-resolver sends these names to a target that has no healthy instance: " + phrase(empty), Next: lookBack})
 	}
 }
 

@@ -57,25 +57,25 @@ func (r *reportBuilder) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemo
 	f.Text = f.Title + whenAndWho(m.MassRemoval)
 	switch {
 	case m.Hidden:
-		f.Next = "to see the zone and the repair, use a token that has dns_zone:read and acl:read"
+		f.Next = "to see the zone and how to repair it, use a token that has dns_zone:read and acl:read"
 	case m.Zone == "":
-		f.Text += ". Instances of an agent come back only when their program registers them again"
+		f.Text += ". Instances that were registered with an agent return only when their program registers them again"
 		if m.Backup == nil {
 			f.Text += ". No backup from before the removal was found on " + out.Server
 			f.Next = `register the services again, or find a backup with "consul snapshot list" on another server, ` +
 				"and run: consul snapshot restore -only=external-services FILE"
 			break
 		}
-		f.Text += fmt.Sprintf(". For external services, stop the author, and restore the backup of %s as root on %s. "+
-			"It lacks the services that were registered after that time",
+		f.Text += fmt.Sprintf(". For external services, stop whatever removed them, and restore the backup of %s as root on %s. "+
+			"The backup lacks the services that were registered after that time",
 			m.Backup.Time.UTC().Format(time.RFC3339), out.Server)
 		f.Next = "consul snapshot restore -only=external-services " + argument(m.Backup.File)
 	case out.Primary != "":
 		f.Next = "in the primary datacenter " + out.Primary + ", run: consul status"
 	case m.Secondary:
-		f.Next = "the zone is a read-only copy, so bring the records back at its primary"
+		f.Next = "the zone is a read-only copy, so restore the records on its primary name server"
 	default:
-		f.Text += ". The undo also takes back the records that the author has added or changed since, so look at it with -dry-run first"
+		f.Text += ". The undo also reverts the records that the same author has added or changed since, so preview it with -dry-run first"
 		f.Next = r.undoCommands(zone, m.Authors)
 	}
 	return f
@@ -101,7 +101,7 @@ func whenAndWho(m history.MassRemoval) string {
 		names.First = append(names.First, fmt.Sprintf("%.120s", strings.TrimSuffix(name, ".")))
 	}
 	if len(names.First) > 0 {
-		text += "; missing are " + names.Phrase(maxListed)
+		text += "; missing: " + names.Phrase(maxListed)
 	}
 	return text
 }
@@ -121,7 +121,7 @@ func (r *reportBuilder) undoCommands(zone string, authors []history.Remover) str
 		case who.Via == history.ViaUpdate && who.Name != "":
 			command += " -tsig-key=" + argument(who.Name)
 		case who.Via == history.ViaToken || who.Via == history.ViaUpdate:
-			return "to see the author and the repair, use a token that has acl:read, such as the management token"
+			return "to see the author and the undo command, use a token that has acl:read, such as the management token"
 		}
 		command += " -since=" + a.Since.UTC().Format(sinceLayout)
 		if !r.local {

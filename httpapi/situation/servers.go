@@ -20,7 +20,7 @@ import (
 const memberAlive = 1
 
 // JoinAgain is the suggested next step for an enrolled agent that cannot reach any server.
-const JoinAgain = "if they have new addresses, give an enrolled agent one with: sudo consul join ADDRESS"
+const JoinAgain = "if the servers have new addresses and this agent is enrolled, run: sudo consul join ADDRESS"
 
 // readLeader asks any server for the leader and the remote datacenters, which needs no token.
 func (r *reportBuilder) readLeader(ctx context.Context) {
@@ -43,13 +43,13 @@ func (r *reportBuilder) readLeader(ctx context.Context) {
 		by[dc.State] = append(by[dc.State], dc.Datacenter)
 	}
 	r.someStale.Store(by[condition.StateLost] != nil || by[condition.StateStale] != nil)
-	const next = "check the servers there and the path to them: consul federation status"
+	const next = "check the servers there and the network path to them: consul federation status"
 	if lost := by[condition.StateLost]; lost != nil {
 		r.add(Finding{State: Down, Topic: TopicWAN, Title: Naming("datacenter", summary.Few(lost), "is lost", "are lost"), Next: next,
 			Text: "there are no current names from " + phrase(lost) + ", so failover goes to other datacenters"})
 	}
 	if slow := slices.Concat(by[condition.StateStale], by[condition.StateRecovering]); len(slow) > 0 {
-		r.add(Finding{State: Degraded, Topic: TopicWAN, Title: Naming("datacenter", summary.Few(slow), "is not steady", "are not steady"),
+		r.add(Finding{State: Degraded, Topic: TopicWAN, Title: Naming("datacenter", summary.Few(slow), "is unstable", "are unstable"),
 			Text: "the names of " + phrase(slow) + " are stale, or were until a moment ago", Next: next})
 	}
 }
@@ -58,7 +58,8 @@ func (r *reportBuilder) readLeader(ctx context.Context) {
 func (r *reportBuilder) outage() Finding {
 	f := Finding{State: Down, Topic: TopicServers, Title: "No server of " + r.Datacenter + " answers"}
 	if !r.local {
-		f.Text, f.Next = "no server of "+r.Datacenter+" answers", "check the name, its servers and the path to them: consul federation status"
+		f.Text = "no server of " + r.Datacenter + " answers"
+		f.Next = "check the datacenter's name, its servers and the network path to them: consul federation status"
 		return f
 	}
 	alive := 0
@@ -67,14 +68,15 @@ func (r *reportBuilder) outage() Finding {
 			alive++
 		}
 	}
-	f.Text = "no server answers calls or gossip"
+	f.Text = "no server answers RPC or gossip"
 	f.Next = "start the servers; if they run, open the firewall to their server and gossip ports; if they are lost, follow docs/guides/recovery.md"
 	if r.Enrolment != nil {
 		f.Next += "; " + JoinAgain
 	}
 	if alive > 0 {
-		f.Text = fmt.Sprintf("no server answers calls, although gossip finds %d alive", alive)
-		f.Next = "unless they have just stopped, a firewall blocks the server port (TCP 8300 by default), or TLS fails: run consul doctor"
+		f.Text = fmt.Sprintf("no server answers RPC, although gossip reports %d as alive", alive)
+		f.Next = "unless the servers have just stopped, either a firewall blocks the server port (TCP 8300 by default) or TLS fails; " +
+			"run: consul doctor"
 	}
 	if r.Enrolment != nil && len(r.Enrolment().Clock.Conditions().Faults()) > 0 {
 		f.Next = "a wrong clock makes TLS fail, so correct the clock first"
@@ -96,15 +98,15 @@ func (r *reportBuilder) readVoters(ctx context.Context) {
 	case !s.Leader:
 		f := Finding{State: Down, Topic: TopicServers, Title: "Quorum is lost in " + r.Datacenter,
 			Text: "there is no leader, so all writes fail, and DNS gives the last known answers",
-			Next: "start the missing servers, and delete no data directory; if they are lost, follow docs/guides/recovery.md"}
+			Next: "start the missing servers, and do not delete any data directory; if the servers are lost, follow docs/guides/recovery.md"}
 		if len(s.Dead) > 0 {
 			f.Text += "; down: " + phrase(s.Dead)
 		}
 		if empty, intact := r.serversByData(); len(empty) > 0 && len(intact) > 0 {
 			f.Text += "; running without data, and so without a vote: " + phrase(empty)
-			f.Next = "start any other server that still has its data. Only if most servers have lost theirs for good, " +
+			f.Next = "start any other server that still has its data. Only if most servers have lost their data for good, " +
 				`follow "Most servers are lost" in docs/guides/recovery.md, which runs "consul operator raft recover" on ` +
-				phrase(intact) + ". Delete no data directory"
+				phrase(intact) + ". Do not delete any data directory"
 		}
 		r.add(f)
 	case r.Name != "":
@@ -114,7 +116,7 @@ func (r *reportBuilder) readVoters(ctx context.Context) {
 			Next: "start them, or read their logs; the details are in: consul operator autopilot state"})
 	case s.Voters == 2:
 		r.add(Finding{State: Note, Topic: TopicServers, Text: "with two servers, the loss of either stops all writes",
-			Next: `add a third; "consul members" shows one that was removed`})
+			Next: `add a third server; if one was removed, "consul members" shows it`})
 	}
 }
 
@@ -197,7 +199,7 @@ func (r *reportBuilder) findRemovedServers(ctx context.Context, raft *rpc.RaftCo
 	if slices.Sort(missing); len(missing) > 0 {
 		r.add(Finding{State: Degraded, Topic: TopicServers, Title: Naming("server", summary.Few(missing), "is missing", "are missing"),
 			Text: "enrolled, but not in the cluster: " + phrase(missing),
-			Next: "start them; for one that is gone for good, run: consul revoke NAME"})
+			Next: "start them; if a server is gone for good, run: consul revoke NAME"})
 	}
 }
 

@@ -16,7 +16,8 @@ const (
 )
 
 // lastResort is the next step for a service whose check may be wrong.
-const lastResort = `if the check itself is wrong, correct it; LastResort = "critical" in a traffic policy keeps the answers meanwhile`
+const lastResort = `if the check itself is wrong, correct it; ` +
+	`until then, LastResort = "critical" in a traffic policy keeps the instances in DNS`
 
 func (r *reportBuilder) summarize(ctx context.Context, q summary.Query) (summary.Result, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.CatalogSummary, &rpc.SummaryRequest{ReadOptions: r.stale(), Query: q})
@@ -63,8 +64,8 @@ func (r *reportBuilder) readServices(ctx context.Context) {
 	}
 	r.readThresholds(ctx, degraded)
 	if len(groups) > maxGroups || causes.Matches > maxCauses {
-		r.add(Finding{State: Note, Topic: TopicChecks, Text: "more checks fail than are shown or counted in these lines",
-			Next: "the Overview of the web UI lists all; for one service or node, run: consul status NAME"})
+		r.add(Finding{State: Note, Topic: TopicChecks, Text: "more checks are failing than this report shows or counts",
+			Next: "the Overview of the web UI lists them all; for one service or node, run: consul status NAME"})
 	}
 }
 
@@ -82,7 +83,7 @@ func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 		f.Next += " -datacenter=" + argument(r.Datacenter)
 	}
 	if g.Check.IsMaintenance() {
-		f.State, f.Text, f.Next = Note, "maintenance: "+f.Text, "when the work is done, end it there with: consul maint -disable"
+		f.State, f.Text, f.Next = Note, "maintenance: "+f.Text, "when the work is done, run on that machine: consul maint -disable"
 		if id := g.Check.ServiceID; id != "" {
 			f.Next += " -service=" + argument(id)
 		}
@@ -101,7 +102,7 @@ func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	switch {
 	case silent && (down || f.Mass):
 		f.Next = "start the agents; if they run, open the firewall between them and the servers; " +
-			`LastResort = "unreachable" in a traffic policy keeps the answers meanwhile`
+			`until then, LastResort = "unreachable" in a traffic policy keeps their instances in DNS`
 	case silent:
 		f.Next = "start the agents; if they run, open the firewall between them and the servers"
 	case down && (f.Mass || g.Nodes.Count > 1):

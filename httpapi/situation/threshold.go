@@ -23,7 +23,7 @@ func (r *reportBuilder) readThresholds(ctx context.Context, services []string) {
 	for i, name := range unique {
 		if below[i] {
 			r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: name,
-				Text: "too few instances are healthy for LastResortBelow, so clients also get failing ones as a last resort",
+				Text: "the share of healthy instances is below LastResortBelow, so clients also get failing instances as a last resort",
 				Next: `repair the instances, or correct their check if it is wrong; "consul explain" shows the shares`})
 		}
 	}

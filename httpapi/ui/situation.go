@@ -157,7 +157,7 @@ func (s *scene) tiles() []tile {
 	} else if len(s.Problems) > 0 {
 		sites.State, sites.Text = degraded, count(len(s.Problems), "problem")
 	} else if slow := s.elsewhere(func(dc *site) bool { return dc.State == degraded }); slow.Count > 0 {
-		sites.State, sites.Text = degraded, text(slow.Count)+" not steady"
+		sites.State, sites.Text = degraded, text(slow.Count)+" unstable"
 	} else if s.elsewhere(func(dc *site) bool { return dc.State == "" }).Count > 0 {
 		sites.State, sites.Text = unknown, "not all were asked"
 	}

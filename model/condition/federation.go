@@ -130,7 +130,7 @@ func (o *Overview) Conditions() (l List) {
 		switch dc.State {
 		case StateRecovering:
 			l.Add(dc.State.Severity(), "wan", "wait ten seconds; if it is lost again, check the path to it",
-				"%s is back, and failover still passes over it", dc.Datacenter)
+				"%s is back, but failover still skips it", dc.Datacenter)
 		case StateStale, StateLost:
 			age := "have never been current"
 			if dc.NamesAge != nil {
@@ -141,7 +141,7 @@ func (o *Overview) Conditions() (l List) {
 		}
 	}
 	for _, problem := range o.Problems {
-		l.Add(Degraded, "wan", "do as the line says, and check again with: consul federation status", "%s",
+		l.Add(Degraded, "wan", "follow the advice in this message, and check again with: consul federation status", "%s",
 			strings.ReplaceAll(problem.String(), "\n", `\n`))
 	}
 	if remote := len(o.Datacenters) - 1; remote > 0 && len(l) == 0 {

@@ -135,7 +135,7 @@ func (z Description) Conditions(now time.Time) (l condition.List) {
 	}
 	switch state := z.Copy.State(now); state {
 	case CopyEmpty:
-		l.Add(state.Severity(), "zones", remedy, "secondary zone %s has never been copied, so its names are SERVFAIL: %s", z.Name, cause)
+		l.Add(state.Severity(), "zones", remedy, "secondary zone %s has never been copied, so lookups in it return SERVFAIL: %s", z.Name, cause)
 	case CopyExpired:
 		l.Add(state.Severity(), "zones", remedy, "secondary zone %s expired at %s, so its answers are stale: %s", z.Name, z.Copy.Expires, cause)
 	case CopyHeld:
@@ -146,8 +146,8 @@ func (z Description) Conditions(now time.Time) (l condition.List) {
 		l.Add(condition.OK, "zones", "", "secondary zone %s has the serial %d of its primary", z.Name, z.Serial)
 	}
 	if z.Copy.LeftOut > 0 {
-		l.Add(condition.Advice, "zones", `correct them at the primary; "consul dns zone status `+z.Name+`" names them`,
-			"secondary zone %s lacks records that a zone cannot have here: %d", z.Name, z.Copy.LeftOut)
+		l.Add(condition.Advice, "zones", `correct them at the primary; "consul dns zone status `+z.Name+`" lists them`,
+			"secondary zone %s omits records that Consul does not accept: %d", z.Name, z.Copy.LeftOut)
 	}
 	for _, name := range z.Uncopied {
 		problem, remedy := z.uncopiedText(name)

@@ -34,7 +34,7 @@ func (a *Awaited) Conditions() (l condition.List) {
 		return nil
 	}
 	waiting, missing := strings.Join(a.Waiting, ", "), strings.Join(a.Missing, ", ")
-	remedy := fmt.Sprintf("start %s. Only if gone for good, run on %s: "+
+	remedy := fmt.Sprintf("start %s. Only if those servers are gone for good, run on %s: "+
 		"echo 'bootstrap_expect = %d' | sudo tee /etc/consul.d/expect.hcl && sudo systemctl restart consul. "+
 		`Then delete that file, and run "consul revoke %s"; see "Into a new cluster" in docs/guides/backup.md`,
 		missing, waiting, len(a.Waiting), strings.Join(a.Missing, `" and "consul revoke `))

@@ -40,7 +40,7 @@ func (s *Status) Conditions() (l condition.List) {
 			"no machine follows this rebuild of %s, because a former server has answered", s.Machine.Site.Datacenter)
 	}
 	if n := len(s.OldTokens); n > 0 {
-		l.Add(condition.Degraded, topic, "upgrade them and their servers if those run release 0.4.0; "+
+		l.Add(condition.Degraded, topic, "if these machines or their servers run release 0.4.0, upgrade them; "+
 			`otherwise run "consul federation status"`,
 			"machines still have tokens that a stolen server may know (%d): %s", n, strings.Join(s.OldTokens[:min(n, 20)], ", "))
 	}
@@ -48,11 +48,11 @@ func (s *Status) Conditions() (l condition.List) {
 		l.Add(condition.Degraded, topic, "check the disk and the permissions of identity_dir", "the agent cannot save its identity")
 	}
 	if time.Until(s.Expires) < leafLife/2 {
-		l.Add(condition.Degraded, topic, "check the clock, and the way to the server port of the servers",
+		l.Add(condition.Degraded, topic, "check the clock, and that this machine can reach the server port",
 			"the certificate was not renewed, and is valid until %s", s.Expires.Format(time.DateOnly))
 	}
 	if time.Until(s.RootExpires) < 180*day {
-		l.Add(condition.Advice, topic, "run: consul tls ca replace", "the root expires on %s", s.RootExpires.Format(time.DateOnly))
+		l.Add(condition.Advice, topic, "run: consul tls ca replace", "the root certificate expires on %s", s.RootExpires.Format(time.DateOnly))
 	}
 	if len(l) == 0 {
 		l.Add(condition.OK, topic, "", "the certificate renews itself, and is valid until %s", s.Expires.Format(time.DateOnly))

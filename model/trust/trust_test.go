@@ -198,7 +198,7 @@ func TestWinnerOfATieIsNews(t *testing.T) {
 func TestCodeAmongOtherText(t *testing.T) {
 	code := &Code{Secret: make([]byte, secretSize), Root: "r", Datacenter: "fra", Servers: []string{"10.0.0.1:8300"}}
 	text := code.Encode()
-	const said = "Invitation 1a2b is for one client agent of fra.\nThe machine must reach 10.0.0.1:8300.\n"
+	const said = "Invitation 1a2b is for one client agent of fra.\nThe machine must be able to reach 10.0.0.1:8300.\n"
 	for _, file := range []string{said + text + "\n", text + "\n" + said, said + text[:30] + "\r\n" + text[30:] + "\nRegards", "A='" + text + "'"} {
 		if got, err := ParseCode(file); err != nil || !reflect.DeepEqual(got, code) {
 			t.Errorf("ParseCode(%q) = %+v, %v", file, got, err)

@@ -61,7 +61,7 @@ func (copies FullCopies) Conditions() (l condition.List) {
 		if len(byState[state]) == 0 {
 			continue
 		}
-		const asked = "during an outage this agent answers only the names of %s that it was asked for or prefetches: %s"
+		const asked = "during an outage, this agent can resolve only those names of %s that it has looked up before or prefetches: %s"
 		dcs := strings.Join(byState[state], ", ")
 		switch why, remedy := withoutCopy(state); {
 		case state == view.FullCurrent:
@@ -86,13 +86,13 @@ func withoutCopy(state view.FullState) (why, remedy string) {
 	case view.FullPushes:
 		return "the datacenter changes too often for its number of agents", "raise full_copy.client_pushes on the servers, or add servers"
 	case view.FullMemory:
-		return "all names do not fit into full_copy.memory_mb", "raise full_copy.memory_mb, or list the important services in federation.prefetch"
+		return "the names do not all fit into full_copy.memory_mb", "raise full_copy.memory_mb, or list the important services in federation.prefetch"
 	case view.FullToken:
 		return "the servers refuse its DNS token", "set a valid acl.tokens.dns"
 	case view.FullOldServer:
 		return "its server is of release 0.2.0 or older", "upgrade the servers"
 	case view.FullNoRelay:
-		return "the server that relays them has no copy", "run consul doctor on that server; consul federation status names it"
+		return "the server that relays them has no copy", "run consul doctor on that server; consul federation status shows which one it is"
 	}
 	return "it has not loaded all names yet", ""
 }

@@ -21,7 +21,7 @@ func checkCommand(unit string, set properties) (l condition.List) {
 	const topic = "agent"
 	if set["NeedDaemonReload"] == "yes" || hasNewFiles(set, "/etc/systemd/system") || hasNewFiles(set, "/run/systemd/system") {
 		l.Add(condition.Degraded, topic, "run: sudo systemctl daemon-reload; then check again",
-			"systemd has not loaded the changed files of the unit %s, so the next start is unchecked", unit)
+			"systemd has not loaded the changed files of the unit %s, so the next start cannot be checked", unit)
 		return l
 	}
 	line := set.agentLine()

@@ -107,7 +107,7 @@ func (u *User) CheckFiles(s *configs.Settings) (l condition.List) {
 		switch path := resolve(filepath.Join("/", o.Path)); { // a unit works in the root directory
 		case isBelow(path, b.private, b.bound), isBelow(o.Path, []string{"/dev", "/proc"}): // such as /dev/stdout
 		case isBelow(path, b.hidden), b.strict && !isBelow(path, b.writable):
-			l.Add(condition.Degraded, topic, "choose a path in a directory of the unit: "+strings.Join(b.created, ", "),
+			l.Add(condition.Degraded, topic, "choose a path in one of the unit's directories: "+strings.Join(b.created, ", "),
 				"%s: the unit's sandbox forbids writing %s, so the agent would not start", o.Key, path)
 		default:
 			var err error

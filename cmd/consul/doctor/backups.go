@@ -27,7 +27,7 @@ func (p *checker) backups(context.Context) {
 	switch {
 	case interval == 0:
 		p.advise("backups", `set snapshots { interval = "1h" } and restart the agent; see docs/guides/backup.md`,
-			"off: this server saves no archives by itself")
+			"automatic backups are off on this server")
 		return
 	case age > 2*interval && saved:
 		p.advise("backups", look, "the newest archive in %s is %s old, but one is due every %s", path, age, interval)

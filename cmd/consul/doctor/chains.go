@@ -21,7 +21,7 @@ func (p *checker) longChains(ctx context.Context) {
 	}
 	texts := configentry.Overreaches(p.entries(ctx, configentry.KindTrafficPolicy, configentry.KindServiceResolver))
 	for _, text := range texts[:min(len(texts), maxChains)] {
-		p.fault("routing", "write the entry of the first service again, so that it leads to the last one more directly", "%s", text)
+		p.fault("routing", "shorten the chain: change the first service's entry so that it reaches the last service in fewer steps", "%s", text)
 	}
 }
 

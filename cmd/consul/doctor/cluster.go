@@ -212,7 +212,8 @@ func (p *checker) dialServer(ctx context.Context, m *api.AgentMember) (reached b
 	if at := m.Tags[gossip.TagReach]; at != "" {
 		err := p.dial(ctx, at)
 		if err != nil {
-			p.fault("wan", "forward that port to its server port, or correct its advertise_addr_wan", "%s cannot be reached at %s: %v", m.Name, at, err)
+			p.fault("wan", "forward that port to the server's RPC port (ports.server), or correct its advertise_addr_wan",
+				"%s cannot be reached at %s: %v", m.Name, at, err)
 		}
 		return err == nil
 	}
@@ -270,12 +271,12 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 		p.fault("wan", "check the servers there; consul members -wan shows their status", "%s does not answer: %v", dc, err)
 	case relayed && !measured && unasked != nil:
 		p.advise("wan", "set a token that has operator:read; if that datacenter runs release 0.2.0, ask there for a name of this one",
-			"%s answers through a relay, and could not be asked about the way back: %v", dc, unasked)
+			"%s answers through a relay, but the return path could not be checked: %v", dc, unasked)
 	}
 	if decided {
 		return relayedBack
 	}
-	advice := fmt.Sprintf("allow TCP and UDP from there to %s port %d, and TCP to port %d; behind address translation set advertise_addr_wan",
+	advice := fmt.Sprintf("allow TCP and UDP from there to %s port %d, and TCP to port %d; behind NAT, set advertise_addr_wan",
 		p.Addresses.AdvertiseWAN, p.Ports.SerfWAN, p.Ports.Server)
 	for _, m := range p.wan {
 		if at := m.Tags[gossip.TagReach]; at != "" && m.Name == p.Node.Name+"."+p.Node.Datacenter {
@@ -295,11 +296,12 @@ func (p *checker) protections(context.Context) {
 	if p.ACL.Enabled {
 		p.ok("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
 		if p.ACL.DefaultAllow() {
-			p.advise("acl", `acl { default_policy = "deny" }, once the tokens of agents and programs are in place; see docs/guides/acl.md`,
+			p.advise("acl", `once all agents and programs have tokens, set acl { default_policy = "deny" }; see docs/guides/acl.md`,
 				"requests without a token have all rights")
 		}
 	} else {
-		p.advise("acl", `acl { enabled = true } on all agents, then: consul acl bootstrap; docs/guides/acl.md has the steps for a running cluster`,
+		p.advise("acl", `set acl { enabled = true } on all agents, and run "consul acl bootstrap"; `+
+			"for a running cluster, follow docs/guides/acl.md",
 			"off: everybody who can connect to the agent can read and change everything")
 	}
 	ring := filepath.Join(p.Paths.DataDir, "serf", "local.keyring")
@@ -308,7 +310,7 @@ func (p *checker) protections(context.Context) {
 		return
 	}
 	p.advise("gossip",
-		"encrypt = \"...\" with a key of: consul keygen, the same on all agents; "+
+		`create a key with "consul keygen", and set encrypt to that key on all agents; `+
 			"docs/guides/cluster-by-hand.md describes how to do it without an interruption",
 		"is not encrypted: everybody who can connect to its port can join")
 }

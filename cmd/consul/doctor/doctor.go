@@ -65,7 +65,7 @@ Each line starts with ok, advice or fault, with the remedy below. Nothing is cha
 Without -config-dir and -config-file it checks /etc/consul.d with the data in
 /var/lib/consul, the package's paths. If those files do not exist, or the running agent
 reads no files, it checks that agent's settings. Run it as the agent's user or as root.
-An agent that does not run is a fault, except for named files before their first start.
+A stopped agent is a fault, unless you name files that no agent has been started with.
 Exit code 0: no fault; 1: at least one.`).WithClient(false)
 	in := &configs.Input{CheckOnly: true}
 	file := func(path string) error { in.Files = append(in.Files, path); return nil }
@@ -263,10 +263,10 @@ func (p *checker) agent(ctx context.Context) {
 	case p.ownsData(self):
 		p.advise("agent", "if flags such as -node set them, write node_name and datacenter into the files; "+
 			"otherwise the next restart changes them",
-			"the agent runs as %s in %s, but the files alone make it %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
+			"the agent runs as %s in %s, but its files say %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
 		p.Node.Name, p.Node.Datacenter = name, dc
 	default:
-		p.fault("agent", "set -http-addr to the address of this machine's agent, or -config-dir and -data-dir to its own; "+
+		p.fault("agent", "point -http-addr at this machine's agent, or -config-dir and -data-dir at the agent that answers; "+
 			"if the files have changed, restart the agent",
 			"the agent that answers is %s in %s, but the configuration is for %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
 		return
@@ -307,7 +307,8 @@ func (p *checker) unanswered(err error) {
 	switch status, _ := errors.AsType[api.StatusError](err); {
 	case strings.Contains(status.Body, "ACL system must be bootstrapped"):
 		p.answers = true
-		p.fault("agent", "the first leader creates acl.tokens.initial_management; without that key, then run: consul acl bootstrap",
+		p.fault("agent", "wait for the first leader, which creates the token in acl.tokens.initial_management; "+
+			"if that key is not set, run: consul acl bootstrap",
 			"some checks are skipped, because the servers have no tokens yet")
 	case status.Code == http.StatusForbidden:
 		p.answers = true
@@ -316,7 +317,7 @@ func (p *checker) unanswered(err error) {
 			"the agent refuses to describe itself, so some checks are skipped: %v", err)
 	default:
 		p.answers = status.Code == http.StatusInternalServerError // as when only a leader could check the token
-		p.fault("agent", "check -http-addr, and read its log (journalctl -u consul)", "the agent does not answer: %v", err)
+		p.fault("agent", "check -http-addr, and read the agent's log (journalctl -u consul)", "the agent does not answer: %v", err)
 	}
 }
 

@@ -241,7 +241,7 @@ func TestPlantedFaults(t *testing.T) {
 			w.m.host.Interfaces = func() ([]configs.Interface, error) {
 				return []configs.Interface{{Name: "docker0", Addrs: interfaces[1].Addrs}}, nil
 			}
-		}, "addresses", Advice, "advertises 10.0.0.5 of docker0", "set bind_addr"},
+		}, "addresses", Advice, "advertises 10.0.0.5 on docker0", "set bind_addr"},
 		"an unsynchronised clock": {func(w *ward) {
 			w.m.synced = func() (bool, error) { return false, nil }
 		}, "clock", Advice, "not synchronised", "timedatectl set-ntp true"},
@@ -255,7 +255,7 @@ func TestPlantedFaults(t *testing.T) {
 		}, "clock", Fault, "n2 differs from this one by -1h", "timedatectl"},
 		"few files": {func(w *ward) { w.m.files = func(int) (uint64, error) { return 256, nil } }, "limits", Fault, "256 files", "LimitNOFILE=65536"},
 		"joining itself": {func(w *ward) { w.config = `retry_join = ["10.0.0.5"]` },
-			"joining", Fault, "only this agent's own address", "name the other servers"},
+			"joining", Fault, "only this agent's own address", "list the other servers"},
 		"joining one": {func(w *ward) {
 			w.config = `retry_join = ["10.0.0.6", "10.0.0.6:8301"]`
 		}, "joining", Advice, "one other address", "add a second"},
@@ -300,7 +300,7 @@ func TestPlantedFaults(t *testing.T) {
 			w.etc("etc/resolv.conf", "nameserver 127.0.0.53\n")
 			w.etc("etc/systemd/resolved.conf", "[Resolve]\nDNS=10.0.0.9\nDNS=\nDNS=10.0.0.53#name 10.0.0.2:8600\n")
 			w.etc("etc/systemd/resolved.conf.d/consul.conf", "[Resolve]\nDNS=127.0.0.1:8600\nDomains=~consul\n")
-		}, "dns", Fault, "also asks 10.0.0.53 for consul", `recursors = ["10.0.0.53"]`},
+		}, "dns", Fault, "also sends queries for consul to 10.0.0.53", `recursors = ["10.0.0.53"]`},
 		"no resolver": {func(w *ward) {
 			w.must(os.RemoveAll(w.m.root + "/etc/dnsmasq.d"))
 		}, "dns", Advice, "dig @127.0.0.1 -p 8600", "server=/consul/127.0.0.1#8600"},

@@ -25,7 +25,7 @@ func (p *checker) followed(ctx context.Context) {
 		}
 		transport, err := cfg.Transport(nil)
 		if err != nil {
-			p.fault("federation", "correct ca_file, cert_file and key_file in its block", "%s: %v", cfg.Datacenter, err)
+			p.fault("federation", "correct ca_file, cert_file and key_file in its federation block", "%s: %v", cfg.Datacenter, err)
 			continue
 		}
 		for _, url := range cfg.Addresses {
@@ -44,10 +44,10 @@ func (p *checker) followed(ctx context.Context) {
 	for _, cfg := range p.Federation.Followed {
 		i := slices.IndexFunc(all, func(f rpc.FollowedDatacenter) bool { return f.Datacenter == cfg.Datacenter })
 		if i < 0 || all[i].Publish != cfg.Publish {
-			p.fault("federation", "give all servers the same block, and run there: consul reload",
-				"%s: the leader runs without this block, or with another value of publish", cfg.Datacenter)
+			p.fault("federation", `give all servers the same federation block, and run "consul reload" on each`,
+				"%s: the leader lacks this federation block, or has a different value for publish", cfg.Datacenter)
 		} else if len(all[i].Problems) > 0 {
-			p.fault("federation", "for all problems run: consul federation status", "%s: %s", cfg.Datacenter, all[i].Problems[0])
+			p.fault("federation", "to list all problems, run: consul federation status", "%s: %s", cfg.Datacenter, all[i].Problems[0])
 		}
 	}
 }
@@ -64,11 +64,11 @@ func (p *checker) followedAgent(ctx context.Context, agent *consulhttp.Client) {
 	}
 	switch {
 	case err != nil:
-		p.fault("federation", "check address, certificates and token in its block, and client_addr of that agent",
+		p.fault("federation", "check the address, certificates and token in its federation block, and the remote agent's client_addr",
 			"%s: %s", where, bridge.Explain(err))
 		return
 	case len(services) == 0 || meta.Filtered:
-		p.fault("federation", "set a token of that cluster that reads all nodes and services",
+		p.fault("federation", "set a token from that cluster that can read all nodes and services",
 			"%s: ACLs hide services from the token", where)
 	default:
 		p.ok("federation", "%s answers with %d services", where, len(services))

@@ -23,8 +23,8 @@ func TestFullCopies(t *testing.T) {
 	p.components(t.Context())
 	want := []struct{ text, remedy string }{
 		{"all names of dc2, dc4 that its DNS token may read (15 names, 1.0 MiB)", ""},
-		{"only the names of dc5 that it was asked for or prefetches: it has not loaded", ""},
-		{"only the names of dc3 ", "raise full_copy.memory_mb"},
+		{"only those names of dc5 that it has looked up before or prefetches: it has not loaded", ""},
+		{"only those names of dc3 ", "raise full_copy.memory_mb"},
 	}
 	if len(p.found) != len(want) {
 		t.Fatalf("doctor found %v, want %d findings", p.found, len(want))

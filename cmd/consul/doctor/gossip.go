@@ -50,7 +50,7 @@ func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 		cure := fmt.Sprintf(
 			`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/reference/cluster.md`,
 			p.Ports.SerfLAN)
-		p.fault("gossip", cure, "does not reach members that the leader finds alive: %s", strings.Join(names, ", "))
+		p.fault("gossip", cure, "this agent cannot reach these members, although the leader sees them as alive: %s", strings.Join(names, ", "))
 	}
 	return blocked
 }

@@ -27,7 +27,7 @@ func (p *checker) identity(ctx context.Context) {
 	case err == nil:
 		p.judgeIdentity(status, time.Now())
 	case refusal.Code != http.StatusNotFound && !p.noServer: // 404 means that the agent predates this endpoint
-		p.advise("mesh", "give a token with operator:read", "certificates were not checked: %v", err)
+		p.advise("mesh", "set a token that has operator:read", "certificates were not checked: %v", err)
 	}
 }
 
@@ -50,7 +50,7 @@ func (p *checker) judgeIdentity(status ca.Status, now time.Time) {
 			p.judgeLifetime(l, now)
 		}
 		if len(s.Behind) > 0 {
-			p.advise("mesh", "reconnect them; for one that is gone for good run: consul federation forget NAME",
+			p.advise("mesh", "reconnect them; if a datacenter is gone for good, run: consul federation forget NAME",
 				"earlier roots stay trusted for these datacenters: %s", strings.Join(s.Behind, ", "))
 		}
 	}
@@ -77,10 +77,10 @@ func (p *checker) judgeLifetime(l ca.Lifetime, now time.Time) {
 	case l.NotAfter.IsZero():
 		p.fault("mesh", cure, "%s %q has no certificate%s", l.Kind, l.Name, cause)
 	case left <= 0:
-		p.fault("mesh", cure, "the %s certificate of %q has ended at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+		p.fault("mesh", cure, "the %s certificate of %q expired at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
 	case left < late/3:
-		p.fault("mesh", cure, "the %s certificate of %q ends at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+		p.fault("mesh", cure, "the %s certificate of %q expires at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
 	case left < late || cause != "":
-		p.advise("mesh", cure, "the %s certificate of %q ends at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+		p.advise("mesh", cure, "the %s certificate of %q expires at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
 	}
 }

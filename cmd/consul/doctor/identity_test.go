@@ -24,7 +24,7 @@ func TestJudgeIdentity(t *testing.T) {
 		"these datacenters: dc2":         {Servers: []ca.ServerStatus{{Certificates: root, Behind: []string{"dc2"}}}},
 		"advice the service certificate": {Leaves: cert(ca.KindService, 72, 23, "")},
 		"request failed: disk full":      {Leaves: cert(ca.KindService, 72, 35, "disk full")},
-		"has ended":                      {Leaves: cert(ca.KindService, 72, -1, "")},
+		"expired at":                     {Leaves: cert(ca.KindService, 72, -1, "")},
 		"has no certificate":             {Leaves: []ca.Lifetime{{Kind: ca.KindAgent}}},
 	} {
 		var p checker

@@ -41,7 +41,7 @@ func (p *checker) lastResorts(ctx context.Context) {
 		return
 	}
 	slices.Sort(services)
-	p.advise("routing", "remove DeregisterCriticalServiceAfter from those checks, or make it longer than the repair of a wrong check takes",
+	p.advise("routing", "remove DeregisterCriticalServiceAfter from those checks, or make it long enough to correct a faulty check",
 		`LastResort = "critical" keeps the failing instances of %s in the answers only until DeregisterCriticalServiceAfter `+
 			"deregisters them; their programs must then register them again", summary.Few(slices.Compact(services)).Phrase(3))
 }

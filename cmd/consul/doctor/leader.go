@@ -48,11 +48,12 @@ func (p *checker) leader(ctx context.Context) {
 		return
 	}
 	text, cure := "none",
-		`start the missing servers; if most are lost for good, see "Most servers are lost" in docs/guides/recovery.md. Delete no data directory`
+		`start the missing servers; if most are lost for good, see "Most servers are lost" in docs/guides/recovery.md. `+
+			"Do not delete any data directory"
 	if err != nil {
 		p.noServer = true
 		text = fmt.Sprintf("none; this agent reaches no server: %v", err)
-		cure = `start the servers (docs/guides/recovery.md); if they run, see the lines on joining below, and allow TCP to their ports.server`
+		cure = `start the servers (docs/guides/recovery.md); if they run, see "joining" below, and allow TCP to their ports.server`
 		if p.enrolled || p.self == nil { // without servers, an agent does not say whether it is enrolled
 			cure += "; " + situation.JoinAgain
 		}
@@ -61,7 +62,7 @@ func (p *checker) leader(ctx context.Context) {
 		if p.Server.BootstrapExpect > 0 && p.members != nil {
 			text += fmt.Sprintf(": %d of %d servers have joined", len(p.servers())+1, p.Server.BootstrapExpect)
 		}
-		cure = `start as many servers as bootstrap_expect says, with each other in retry_join; ` +
+		cure = `start as many servers as bootstrap_expect says, and list them in retry_join on each; ` +
 			`see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`
 	} else if err == nil {
 		silent := slices.DeleteFunc(slices.Clone(peers), func(addr string) bool { return p.dial(ctx, addr) == nil })
@@ -74,16 +75,16 @@ func (p *checker) leader(ctx context.Context) {
 		}
 	}
 	if p.trust.Awaited != nil {
-		cure = "see the line on the bootstrap below"
+		cure = `see "bootstrap" below`
 	}
 	if p.hasWrongClock() {
-		cure = "a wrong clock makes TLS fail, so correct that first; see the lines on the clock below"
+		cure = `a wrong clock makes TLS fail, so correct the clock first; see "clock" below`
 	}
 	if r, err := p.room(p.Paths.DataDir); p.Server.Enabled && err == nil && (r.bytes < minSpace || r.files < minInodes) {
-		cure = "this server's disk is full, so free some space first; see the lines on data below"
+		cure = `this server's disk is full, so free some space first; see "data" below`
 	}
 	if len(p.lostAddresses()) > 0 {
-		cure = "this machine has lost an advertised address, so fix that first; see the lines on addresses below"
+		cure = `this machine has lost an advertised address, so fix that first; see "addresses" below`
 	}
 	p.found = slices.Insert(p.found, 0, Finding{"leader", Fault, text, cure})
 }
@@ -103,7 +104,7 @@ func (p *checker) membership(ctx context.Context) {
 	}
 	if all := command.Clusters(p.members); len(all) > 1 {
 		p.fault("cluster",
-			`keep one cluster, save a snapshot of the others, and start their servers with an empty data directory; `+
+			`choose the cluster to keep; save a snapshot of each other cluster, and restart its servers with an empty data directory; `+
 				`see "Two clusters in one pool" in docs/guides/cluster.md`,
 			"the servers form %d separate clusters, each with its own data: %s", len(all), strings.Join(all, " and "))
 	}
@@ -136,18 +137,18 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 	open := p.reachableOf(ctx, targets)
 	switch {
 	case len(open) > 0 && p.enrolled:
-		p.fault("joining", `most likely it lacks the gossip key, which comes over the server port: check the way to that port, `+
-			`and that "consul machines" at a server lists this machine`,
+		p.fault("joining", `the agent probably lacks the gossip key, which it fetches over the server port: `+
+			`check that it can reach that port, and that "consul machines" on a server lists this machine`,
 			"this agent has not joined any other agent, although the gossip port is open at %s", open[0])
 	case len(open) > 0:
 		p.fault("joining",
-			`most likely its gossip key differs; its log has the reason. Write the cluster's key (consul keyring -list, at a member) `+
-				`into encrypt and restart; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
+			`the agent probably has a different gossip key; its log shows the reason. Run "consul keyring -list" on a member, `+
+				`set encrypt to that key, and restart the agent; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
 			"this agent has not joined any other agent, although the gossip port is open at %s", open[0])
 	case !p.hasLeader:
 		p.fault("joining",
 			`start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/guides/cluster-by-hand.md`,
-			"this agent is alone, and no address of retry_join can be reached: %v", targets)
+			"this agent is alone, and no retry_join address can be reached: %v", targets)
 	default: // the first server of a cluster that will grow
 		return false
 	}

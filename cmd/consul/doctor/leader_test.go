@@ -54,15 +54,15 @@ func TestClusterStates(t *testing.T) {
 		"one server of three started": {func(w *ward) {
 			leaderless(w, `[]`, server("n1", "", 1))
 			w.agent["/v1/agent/self"] = alone
-		}, `fault leader: none; .*1 of 3 servers .*cluster-by-hand.md.*\nfault joining: .*no address of retry_join can be reached.*\n`},
+		}, `fault leader: none; .*1 of 3 servers .*cluster-by-hand.md.*\nfault joining: .*no retry_join address can be reached.*\n`},
 		"the gossip port is blocked": {func(w *ward) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "a", 4) + "," + server("n3", "a", 4) + "]"
 			w.agent["/v1/health/state/passing"] = `[{"Node":"n1","CheckID":"serfHealth"},{"Node":"n2","CheckID":"serfHealth"}]`
-		}, `fault gossip: does not reach .*: n2 \(127.0.0.1 port 0\) -> allow TCP and UDP .*8301.*\n(advice agent: member n3 .*\n|advice agent: member n2 .*\n)+`},
+		}, `fault gossip: this agent cannot reach .*: n2 \(127.0.0.1 port 0\) -> allow TCP and UDP .*8301.*\n(advice agent: member n3 .*\n|advice agent: member n2 .*\n)+`},
 		"servers without data wait for a lost one": {func(w *ward) {
 			leaderless(w, `[]`, server("n1", "", 1)+","+server("n2", "", 1))
 			enrolled(w, `"Awaited":{"Waiting":["n1","n2"],"Missing":["n3"]}`)
-		}, `fault leader: .* -> see the line on the bootstrap below\nfault bootstrap: .*wait for n3 .*bootstrap_expect = 2.*consul revoke n3.*\n`},
+		}, `fault leader: .* -> see "bootstrap" below\nfault bootstrap: .*wait for n3 .*bootstrap_expect = 2.*consul revoke n3.*\n`},
 		"the clock is far behind": {func(w *ward) {
 			w.agent["/v1/agent/self"] = alone
 			delete(w.agent, "/v1/status/leader")

@@ -17,12 +17,12 @@ func (p *checker) lostAddresses() map[string]any {
 // reportLostAddresses records a fault for each advertised address that the machine has lost. It returns true if there are any.
 func (p *checker) reportLostAddresses() bool {
 	lost := p.lostAddresses()
-	cure := "bring the address back, or restart the agent with a new one; its log says why it has not moved by itself"
+	cure := "bring the address back, or restart the agent with a new one; its log says why it has not switched automatically"
 	if p.Server.Enabled {
 		cure = "bring the address back, or restart this server with a new one"
 	}
 	for _, address := range slices.Sorted(maps.Keys(lost)) {
-		p.fault("addresses", cure, "the agent advertises %s, which has left the interface %v; %s",
+		p.fault("addresses", cure, "the agent advertises %s, which is no longer on the interface %v; %s",
 			address, lost[address], advertised.Effect)
 	}
 	return len(lost) > 0

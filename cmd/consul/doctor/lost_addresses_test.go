@@ -20,10 +20,10 @@ func TestLostAddressIsNoFirewall(t *testing.T) {
 		w.agent["/v1/health/state/passing"] = `[{"Node":"n2","CheckID":"serfHealth"}]`
 		code, found := w.run()
 		all := fmt.Sprint(found)
-		if code != 1 || !strings.Contains(all, "addresses fault the agent advertises 10.0.0.4, which has left the interface eth0") {
+		if code != 1 || !strings.Contains(all, "addresses fault the agent advertises 10.0.0.4, which is no longer on the interface eth0") {
 			t.Errorf("exit %d, and no word of the address:\n%s", code, all)
 		}
-		if !strings.Contains(all, "the node's name and a LastResort may still give it") {
+		if !strings.Contains(all, "the node's name, and a LastResort, may still return the address") {
 			t.Errorf("no word of the names that keep the address:\n%s", all)
 		}
 		for _, wrong := range []string{"addresses ok", "firewall", "allow TCP and UDP to the gossip port"} {

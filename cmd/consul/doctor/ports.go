@@ -80,7 +80,7 @@ func (p *checker) ports(ctx context.Context) {
 		p.ok("ports", "%d are free", free)
 	}
 	if held > 0 && p.self == nil {
-		p.advise("ports", "fix the fault of the check \"agent\", and run consul doctor again",
+		p.advise("ports", `fix the fault under "agent" above, and run consul doctor again`,
 			"%d are in use, probably by the consul agent that answers", held)
 	} else if held > 0 && free > 0 {
 		p.ok("ports", "the agent listens at the other %d", held)
@@ -121,7 +121,7 @@ func (p *checker) addresses(context.Context) {
 		if a := p.Addresses.AdvertiseLAN; i.ForGuests() && slices.Contains(i.Addrs, a) {
 			bad = true
 			p.advise("addresses", "if other machines need to reach this agent, set bind_addr to an address of another interface, and restart it",
-				"the agent advertises %s of %s, which only this machine's containers or virtual machines reach", a, i.Name)
+				"the agent advertises %s on %s, which only this machine's containers or virtual machines can reach", a, i.Name)
 		}
 	}
 	if !bad && p.Addresses.AdvertiseLAN.IsValid() { // p.configuration reports an undetermined advertise address
@@ -241,7 +241,7 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 	case single:
 		p.ok("joining", "%s has only this agent's own address, which is enough for a single server", key)
 	default:
-		p.fault("joining", "name the other servers in "+key, "%s has only this agent's own address", key)
+		p.fault("joining", "list the other servers in "+key, "%s has only this agent's own address", key)
 	}
 }
 

@@ -13,7 +13,7 @@ func (p *checker) builtinProxy(ctx context.Context) {
 	}
 	var status *proxy.Status
 	if err := p.get(ctx, "/v1/internal/connect/proxy", &status); err != nil {
-		p.advise("proxy", "give a token with agent:read", "the built-in proxy was not checked: %v", err)
+		p.advise("proxy", "set a token that has agent:read", "the built-in proxy was not checked: %v", err)
 		return
 	}
 	if status == nil {

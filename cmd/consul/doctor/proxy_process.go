@@ -10,7 +10,8 @@ func (p *checker) proxyProcesses(status *proxy.Status) bool {
 	listening := 0
 	for _, one := range status.Processes {
 		if one.Retired {
-			p.ok("proxy", "the replaced process %d (%s) ends with its last connection; it has %d", one.PID, one.Version, one.Connections)
+			p.ok("proxy", "the replaced process %d (%s) exits when its last connection closes (open: %d)",
+				one.PID, one.Version, one.Connections)
 			continue
 		}
 		if listening++; one.Version != version.Build() {

@@ -26,9 +26,9 @@ func (p *checker) remoteNames(ctx context.Context) {
 	for _, dc := range remote[:min(len(remote), maxAskedDatacenters)] {
 		name := dns.Fqdn("consul.service." + dc + "." + p.DNS.Domain)
 		if reply, err := p.query(ctx, reachable(p.Addresses.DNS[0]), name); err == nil && isRefusedToken(reply) {
-			p.fault("wan", `run "consul acl agent-token" at each server that "consul federation status" names, or else at this agent`,
-				"the names of %s are SERVFAIL here: the DNS token of this agent or of its server is not valid, "+
-					"or may not read them", dc)
+			p.fault("wan", `run "consul acl agent-token" on each server that "consul federation status" reports, or otherwise on this agent`,
+				"lookups of names in %s return SERVFAIL here: the DNS token of this agent or of its server is not valid, "+
+					"or may not read those names", dc)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestRemoteNames(t *testing.T) {
 	}
 	w.config = "acl { enabled = true }"
 	_, found := w.run()
-	wantFinding(t, found, "wan", Fault, "the names of refused are SERVFAIL here")
+	wantFinding(t, found, "wan", Fault, "lookups of names in refused return SERVFAIL here")
 	found = slices.DeleteFunc(found, func(f Finding) bool { return f.Check != "wan" || f.Level == OK })
 	if len(found) != 1 || !slices.Equal(asked, []string{"refused", "lost", "fine"}) {
 		t.Errorf("asked for %v, and found %+v", asked, found)

@@ -73,7 +73,7 @@ func (p *checker) localResolver(ctx context.Context) {
 	}
 	servers := p.nameservers()
 	if at.Port() == dnsPort && slices.Contains(servers, at.Addr()) {
-		p.ok("dns", "/etc/resolv.conf names the agent")
+		p.ok("dns", "/etc/resolv.conf points to the agent")
 		return
 	}
 	r := p.resolver(servers, at, domain)
@@ -96,13 +96,15 @@ func (p *checker) localResolver(ctx context.Context) {
 	}
 	switch forwarded, wrong := p.forwardsTo(r, at, domain); {
 	case forwarded && len(r.others) > 0:
-		p.fault("dns", cure, "%s also asks %s for %s, which does not know that domain", r.name, strings.Join(r.others, ", "), domain)
+		p.fault("dns", cure, "%s also sends queries for %s to %s, which does not know that domain",
+			r.name, domain, strings.Join(r.others, ", "))
 	case wrong != "":
 		p.fault("dns", cure, "%s forwards %s to %s, but the agent listens at %s", r.name, domain, wrong, at)
 	case !forwarded:
 		p.advise("dns", p.orSwitch(cure), "%s does not forward %s to the agent yet", r.name, domain)
 	case p.self != nil:
-		p.fault("dns", fmt.Sprintf("make %s the nameserver in /etc/resolv.conf (docs/guides/forwarding.md); if it is: %s", r.name, r.reload),
+		p.fault("dns", fmt.Sprintf("make %s the nameserver in /etc/resolv.conf (docs/guides/forwarding.md); if it already is, run: %s",
+			r.name, r.reload),
 			"%s is configured to forward %s to the agent, but names do not resolve", r.name, domain)
 	default:
 		p.ok("dns", "%s forwards %s to the agent", r.name, domain)

@@ -24,7 +24,7 @@ func (p *checker) waitingEntries(ctx context.Context) {
 		}
 		for _, e := range waiting {
 			name := "'" + strings.ReplaceAll(e.Name, "'", `'\''`) + "'"
-			p.advise("routing", fmt.Sprintf("to start it: consul config read -kind %s -name %s | consul config write -", kind, name),
+			p.advise("routing", fmt.Sprintf("to activate it, run: consul config read -kind %s -name %s | consul config write -", kind, name),
 				"%s %q was stored before all servers ran release 0.3.0, so it does not yet split, place or balance connections",
 				kind, e.Name)
 		}

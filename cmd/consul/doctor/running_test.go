@@ -81,5 +81,5 @@ func TestAuthorityExpires(t *testing.T) {
 	w.config = w.certificate("dc1", time.Now().Add(9990*time.Hour)) // its authority lasts for 10,000 hours
 	w.m.sleep(9900 * time.Hour)
 	_, found := w.run()
-	wantFinding(t, found, "certificates", Advice, "the authority of tls.internal_rpc expires on")
+	wantFinding(t, found, "certificates", Advice, "the CA of tls.internal_rpc expires on")
 }

@@ -68,11 +68,11 @@ func (p *checker) addressUnit(shared []netip.Addr) {
 			"the unit consul-address has not run, so no routing daemon learns the state")
 	case p.now().Sub(info.ModTime()) > announce.Lifetime || strings.TrimSpace(string(priority)) == "0":
 		p.fault(sharedCheck, "read its log (journalctl -u consul-address), and check /etc/default/consul-address",
-			"the unit consul-address has stopped, or takes the agent for down")
+			"the unit consul-address has stopped, or considers the agent to be down")
 	case routes && !vrrp && !offered:
-		p.fault(sharedCheck, "remove -vrrp from"+arguments, "the address is on no interface that BIRD or FRR announces")
+		p.fault(sharedCheck, "remove -vrrp from"+arguments, "the address is not on an interface that BIRD or FRR announces")
 	case vrrp && !routes && offered:
-		p.fault(sharedCheck, "add -vrrp to"+arguments, "this machine has the address even while keepalived gives it to another")
+		p.fault(sharedCheck, "add -vrrp to"+arguments, "this machine has the address even while keepalived assigns it to another machine")
 	case !routes && !vrrp:
 		p.advise(sharedCheck, "start one; /usr/share/consul/routing has files for BIRD and keepalived", "found no routing daemon")
 	default:
@@ -93,7 +93,8 @@ func (p *checker) sharedSource(shared []netip.Addr) {
 	}
 	for _, peer := range peers {
 		if from := sourceFor(peer); slices.Contains(shared, from) {
-			p.fault(sharedCheck, `add it with "scope host" (IPv4) or "preferred_lft 0" (IPv6), beside an address of the machine's own`,
+			p.fault(sharedCheck, `add the shared address with "scope host" (IPv4) or "preferred_lft 0" (IPv6), `+
+				"and give the machine an address of its own",
 				"traffic to %s leaves from %s, so its replies may reach another machine", peer.Addr(), from)
 			return
 		}

@@ -24,7 +24,7 @@ func TestSources(t *testing.T) {
 	want := []Finding{
 		{Level: OK, Text: "a is current (entries: 3)"},
 		{Level: Advice, Text: "a: container web: no port"},
-		{Level: Advice, Text: "a has further objects with a problem: 21"},
+		{Level: Advice, Text: "a has more objects with a problem: 21"},
 		{Level: Fault, Text: "b cannot be read, so its entries stay as they are: connection refused"},
 		{Level: Advice, Text: "c has not been read yet"},
 	}

@@ -57,7 +57,7 @@ func (p *checker) limits(context.Context) {
 	if pid != 0 {
 		whose = "the agent"
 	}
-	const cure = "LimitNOFILE=65536 in the unit (systemctl edit consul), or ulimit -n 65536 in the shell that starts the agent"
+	const cure = "set LimitNOFILE=65536 in the unit (systemctl edit consul), or run ulimit -n 65536 in the shell that starts the agent"
 	switch {
 	case err != nil:
 		p.advise("limits", cure, "could not read the limit of open files: %v", err)
@@ -100,7 +100,7 @@ func (p *checker) data(context.Context) {
 		return
 	}
 	if err != nil {
-		p.fault("data", "run the doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
+		p.fault("data", "run consul doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
 		return
 	}
 	before := len(p.found)
@@ -134,7 +134,7 @@ func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	owner, known := uid(info)
 	if me := os.Geteuid(); known && me != 0 && owner != uint32(me) {
 		p.fault("data", "run this command with sudo; if the agent should run as this user: chown -R "+strconv.Itoa(me)+" "+dir,
-			"%s belongs to user %d, but this is user %d", dir, owner, me)
+			"%s belongs to user %d, but this command runs as user %d", dir, owner, me)
 		return
 	}
 	var strange []string
@@ -151,7 +151,7 @@ func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	})
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist): // a running agent may delete files during the walk
-		p.fault("data", "run the doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
+		p.fault("data", "run consul doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
 	case len(strange) > 0:
 		p.fault("data", "chown -R --reference="+dir+" "+dir,
 			"%d files in %s do not belong to the owner of the directory, such as %s; was the agent started as root?",
@@ -204,7 +204,7 @@ func (p *checker) checkDamage(dir string) {
 		case slices.Contains([]string{"mark", "cluster", "members", "meta"}, name) &&
 			strings.Contains(path, string(filepath.Separator)+"raft"+string(filepath.Separator)):
 			p.fault("data", "if there are other servers, stop this one, remove "+filepath.Join(dir, "raft")+
-				" and start it, and it copies the data from them; "+
+				" and start it again, so that it copies their data; "+
 				"if this is the only server, start it from a backup (consul agent -restore, see docs/guides/backup.md)",
 				"%s is empty: this server's raft log is damaged", path)
 		case filepath.Ext(name) == ".json":
@@ -239,7 +239,7 @@ func (p *checker) certificates(context.Context) {
 	if p.enrolled { // the identity replaces the files of the server port
 		cfg.InternalRPC = tlsx.Part{}
 	} else if r.CertFile == "" && r.CAFile == "" && r.CAPath == "" && h.CertFile == "" {
-		p.advise("certificates", "consul tls ca create, consul tls cert create, and a tls block",
+		p.advise("certificates", `run "consul tls ca create" and "consul tls cert create", and add a tls block; see docs/guides/tls.md`,
 			"TLS is off: everybody on the network can read the traffic and connect")
 		return
 	}
@@ -267,15 +267,17 @@ func (p *checker) certificates(context.Context) {
 		protocol *tlsx.Protocol
 	}{{"tls.internal_rpc", settings.InternalRPC}, {"tls.https", settings.HTTPS}} {
 		if end, ok := d.protocol.AuthorityExpiry(); ok && end.Sub(p.now()) < expiryNotice {
-			p.advise("certificates", "consul tls ca create; add it to ca_file on all agents, then replace their certificates (docs/guides/tls.md)",
-				"the authority of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(end.Sub(p.now()).Hours()/24))
+			p.advise("certificates", `create a new CA with "consul tls ca create", add it to ca_file on all agents, `+
+				"and then replace their certificates (docs/guides/tls.md)",
+				"the CA of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(end.Sub(p.now()).Hours()/24))
 		}
 		end, ok := d.protocol.Expiry()
 		if !ok || bad {
 			continue
 		}
 		if left := end.Sub(p.now()); left < expiryNotice {
-			p.advise("certificates", "get a new one from its CA, as with consul tls cert create; replace the file and run: consul reload",
+			p.advise("certificates", `get a new certificate from its CA, for example with "consul tls cert create"; `+
+				"replace the file and run: consul reload",
 				"the certificate of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(left.Hours()/24))
 		} else {
 			p.ok("certificates", "the certificate of %s is valid until %s", d.name, end.UTC().Format(time.DateOnly))

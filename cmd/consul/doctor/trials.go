@@ -20,7 +20,7 @@ func (p *checker) trials(ctx context.Context) {
 	}
 	for _, e := range entries {
 		if t := intention.TrialOf(e); t.Running(time.Now()) {
-			p.advise("intentions", "when the log names no more callers to allow, run: consul intention trial -end "+e.Name,
+			p.advise("intentions", "once the log shows no more callers that you want to allow, run: consul intention trial -end "+e.Name,
 				"the intentions of %s are on trial: denied connections are let through until %s", e.Name, t)
 		}
 	}

@@ -17,7 +17,7 @@ func (p *checker) noAgent(ctx context.Context) {
 	state := p.systemctl(ctx, "is-active", unit)
 	switch {
 	case state == "failed" || state == "activating" || state == "deactivating": // a unit that keeps failing passes through all three
-		p.fault("agent", "read why with: journalctl -u "+unit+" -n 30; then run: sudo systemctl restart "+unit,
+		p.fault("agent", "find the cause with: journalctl -u "+unit+" -n 30; then run: sudo systemctl restart "+unit,
 			"no agent answers, and the state of the unit %s is %q", unit, state)
 	case state == "active":
 		p.fault("agent", "if its address has changed in the files, run: sudo systemctl restart "+unit+"; otherwise set -http-addr",

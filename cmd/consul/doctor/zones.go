@@ -68,10 +68,10 @@ func (p *checker) rejectedRecords(zone, apex string, sets []*dnszone.Set) {
 	for err := range dnszone.Rejected(apex, sets) {
 		if n++; n <= maxRejected {
 			p.fault("zones", `correct it with "consul dns record set", or use "consul dns record delete"`,
-				"DNS zone %s has a record for which BIND or Knot rejects every transfer: %v", zone, err)
+				"DNS zone %s has a record that makes BIND or Knot reject every transfer: %v", zone, err)
 		}
 	}
 	if n > maxRejected {
-		p.fault("zones", "correct those above, and run this command again", "DNS zone %s has %d more such records", zone, n-maxRejected)
+		p.fault("zones", "correct the records above, and run this command again", "DNS zone %s has %d more such records", zone, n-maxRejected)
 	}
 }

@@ -44,7 +44,7 @@ func TestSecondaryZones(t *testing.T) {
 	p.zones(t.Context())
 	for _, want := range []string{
 		"fault secondary zone a has never been copied", "fault secondary zone b expired at 1999-01-02", "zone c is held: accept 1",
-		"fault secondary zone d is not being copied", "ok secondary zone e", "advice secondary zone e lacks records",
+		"fault secondary zone d is not being copied", "ok secondary zone e", "advice secondary zone e omits records",
 	} {
 		if !strings.Contains(fmt.Sprint(p.found), want) {
 			t.Errorf("%q is not in %v", want, p.found)

@@ -26,7 +26,7 @@ func inviteCommand(a *command.App) *command.Command {
 	c := a.New("consul invite [options]", "Creates an invitation for a new machine",
 		`Prints an invitation, which "consul enroll" asks for on the new machine. Without options,
 it is good for one client agent within an hour. Treat it like a password. The command
-needs acl:write and operator:write, and for a new site a global token.
+needs acl:write and operator:write. For a new site, the token must also be global.
 
     $ sudo consul invite -service=web
     $ sudo consul invite -server
@@ -38,7 +38,7 @@ needs acl:write and operator:write, and for a new site a global token.
 	branch := c.Flags.String("branch", "", "Invite the first server of a branch with this name. A branch only dials out, and is trusted less.")
 	ttl := c.LongDuration("ttl", time.Hour, "How long the invitation is valid, such as 8h or 30d.")
 	c.Flags.IntVar(&o.Uses, "uses", 1, "How many client agents may enrol with the invitation.")
-	c.Flags.StringVar(&o.Node, "node", "", "The only node name that may enrol. A node that is in the catalog already needs this flag.")
+	c.Flags.StringVar(&o.Node, "node", "", "The only node name that may enrol. Required if the node is already in the catalog.")
 	c.Flags.Var(&o.Services, "service", "A service that the machine may register. May be repeated.")
 	c.Flags.Var(&o.Addresses, "address", "HOST:PORT at which the machine reaches the server port, for example through NAT. "+
 		"May be repeated. Default: the servers' addresses.")
@@ -63,8 +63,9 @@ needs acl:write and operator:write, and for a new site a global token.
 		if _, err := client.Raw().Write("/v1/enrolment/invite", o, &out, c.Write()); err != nil {
 			return failure("creating the invitation", err)
 		}
-		c.Fail("Invitation %s is for %s, until %s.", out.ID, invited(&out.Invitation), out.Invitation.Expires.Format(time.RFC3339))
-		c.Fail(`The machine must reach %s. Run "sudo consul enroll" there, and paste the invitation.`, strings.Join(out.Servers, " or "))
+		c.Fail("Invitation %s is for %s, and expires at %s.", out.ID, invited(&out.Invitation), out.Invitation.Expires.Format(time.RFC3339))
+		c.Fail(`The machine must be able to reach %s. Run "sudo consul enroll" there, and paste the invitation.`,
+			strings.Join(out.Servers, " or "))
 		c.Say("%s", out.Code)
 		return nil
 	})
@@ -83,7 +84,7 @@ func invited(i *trust.Invitation) string {
 
 func cancelCommand(a *command.App) *command.Command {
 	c := a.New("consul invite cancel [options] ID", "Cancels an invitation",
-		`Makes an invitation worthless. The machines that have used it stay enrolled. The command
+		`Makes an invitation invalid. The machines that have used it stay enrolled. The command
 needs acl:write and operator:write.`).WithClient(true)
 	c.Do = func(args []string) error {
 		if len(args) != 1 || !regexp.MustCompile(`^[0-9a-f]+$`).MatchString(args[0]) { // the invitation itself must not get into a URL

@@ -22,7 +22,7 @@ func (s *setup) checkBind() error {
 			return l.Close()
 		}
 	}
-	return fmt.Errorf(`-bind=%s is not one address of this machine: "ip address" lists them`, s.bind)
+	return fmt.Errorf(`-bind=%s must be exactly one of this machine's addresses: "ip address" lists them`, s.bind)
 }
 
 // expand returns the address that a value of bind_addr selects, or the zero Addr.

@@ -64,7 +64,7 @@ func (l *layout) checkFiles(allowed func(key string) bool) error {
 			return err
 		}
 		if keys = slices.DeleteFunc(keys, allowed); len(keys) > 0 {
-			return fmt.Errorf(`this machine has a configuration already, because %s sets %s: move that file away, `+
+			return fmt.Errorf(`this machine is already configured, because %s sets %s: move that file away, `+
 				`or see "An existing cluster" in docs/guides/enrolment.md`, path, strings.Join(keys, ", "))
 		}
 	}

@@ -29,7 +29,7 @@ type enrollRun struct {
 
 func enrollCommand(a *command.App) *command.Command {
 	c := a.New("consul enroll [options]", "Adds this machine to a cluster, with an invitation",
-		`Asks for an invitation of "consul invite", or reads it from -file, CONSUL_INVITATION or
+		`Asks for an invitation from "consul invite", or reads it from -file, CONSUL_INVITATION or
 standard input. It verifies the servers, and gets this machine's certificate, gossip keys
 and tokens over their port 8300, through HTTPS_PROXY if that is set. It then writes
 /etc/consul.d/enrolment.hcl, starts the unit, and waits until DNS answers.
@@ -42,7 +42,8 @@ repeated, and a second run changes nothing. See docs/guides/enrolment.md.`)
 	c.Flags.StringVar(&r.file, "file", "", "File that holds the invitation, or - for standard input.")
 	c.Do = func(args []string) error {
 		if len(args) > 0 {
-			return command.Failure("Error: the invitation cannot be an argument, which other users can see: paste it at the prompt, or use -file")
+			return command.Failure("Error: the invitation cannot be an argument, because other users could see it: " +
+				"paste it at the prompt, or use -file")
 		}
 		if err := r.run(context.Background(), r.create, r.hasInvitationOf); err != nil {
 			return command.Failure("Error: %s", err)

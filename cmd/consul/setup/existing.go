@@ -131,7 +131,7 @@ func (r *initRun) checkFirst(a *existingAgent) error {
 	case len(machines) > 0:
 		return errors.New(`the cluster has enrolled machines already: run "consul enroll -existing" here`)
 	case !a.Server.Enabled || primary.Datacenter != a.Node.Datacenter:
-		return fmt.Errorf("this agent is not a server of the primary datacenter %s: run the command on one", primary.Datacenter)
+		return fmt.Errorf("this agent is not a server of the primary datacenter %s: run the command on a server there", primary.Datacenter)
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (r *initRun) checkTrusted(a *existingAgent, id *trust.Identity) error {
 		options.Intermediates.AddCert(c)
 	}
 	if _, err := chain[0].Verify(options); err != nil {
-		return fmt.Errorf("the agents do not trust %s (%w): give the CA of their ca_file, or an intermediate that it has signed", r.caFile, err)
+		return fmt.Errorf("the agents do not trust %s (%w): use the CA in their ca_file, or an intermediate that it has signed", r.caFile, err)
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func (r *enrollRun) move(ctx context.Context) error {
 		return err
 	}
 	if _, err := a.WithIdentity(e.Identity); err != nil {
-		return errors.Join(fmt.Errorf(`the invitation has enrolled %s, which this agent is not: undo that with "consul revoke", `+
+		return errors.Join(fmt.Errorf(`the invitation has enrolled %s, which does not match this agent: undo that with "consul revoke", `+
 			"and create an invitation for the agent's role and datacenter", describe(&e.Identity.Self)), durable.Remove(r.progressFile))
 	}
 	return r.saveExisting(e.Identity)
@@ -257,5 +257,5 @@ func takeLead(operator *api.Operator, name string, options *api.QueryOptions) er
 			_, err = operator.RaftLeaderTransfer(server.ID, options)
 		}
 	}
-	return cmp.Or(err, errors.New("another server leads"))
+	return cmp.Or(err, errors.New("another server is the leader"))
 }

@@ -36,7 +36,7 @@ run changes nothing. Add machines with "consul invite"; see docs/guides/enrolmen
 	c.Flags.Var(&r.services, "service", "Lets the agent register this service. May be repeated.")
 	c.Flags.StringVar(&r.caFile, "ca", "", "With -existing: PEM file with the cluster's CA, or with an intermediate of it.")
 	c.Flags.StringVar(&r.keyFile, "key", "", "With -existing: PEM file with the private key for -ca.")
-	c.Flags.StringVar(&r.archive, "restore", "", "Rebuild a site that has lost all servers from this snapshot. "+
+	c.Flags.StringVar(&r.archive, "restore", "", "Use this snapshot to rebuild a site that has lost all its servers. "+
 		"Its former servers are revoked; see docs/guides/rebuild.md.")
 	c.Flags.StringVar(&r.primary, "primary", "", "With -restore: the primary datacenter. Required if there are several sites.")
 	c.Flags.Var(&r.join, "join", "With -restore: a server of another datacenter, or for a branch the hub as HOST:PORT. May be repeated.")
@@ -92,7 +92,8 @@ func (r *initRun) found() error {
 	case exists(r.configFile()) && !exists(r.progressFile):
 		return fmt.Errorf(`%s exists, but the machine's identity is lost: see "Enrol a machine again" in docs/guides/enrolment.md`, r.configFile())
 	case exists(filepath.Join(r.dataDir, "raft")) && !r.hasDefaultServer():
-		return fmt.Errorf(`%s has the data of another server: move it away, or see "An existing cluster" in docs/guides/enrolment.md`, r.dataDir)
+		return fmt.Errorf(`%s contains the data of another server: move it away, or see "An existing cluster" in docs/guides/enrolment.md`,
+			r.dataDir)
 	}
 	id, err := r.newIdentity()
 	if err != nil {

@@ -26,7 +26,7 @@ func (r *enrollRun) readInvitation() (*trust.Code, error) {
 	case err != nil:
 		return nil, fmt.Errorf("could not read the invitation: %w", err)
 	case len(bytes.TrimSpace(text)) == 0:
-		return nil, errors.New(`no invitation was given: create one with "consul invite" at a server, and paste it or name it with -file`)
+		return nil, errors.New(`no invitation was given: create one with "consul invite" on a server, and paste it or use -file`)
 	}
 	return trust.ParseCode(string(text))
 }

@@ -57,7 +57,7 @@ func openLayout(dir string) (*layout, error) {
 		progressFile: dir + "/enrolling", uid: sameOwner, gid: sameOwner, created: !exists(dir),
 	}
 	if err := os.MkdirAll(dir, durable.DirMode); err != nil {
-		return nil, fmt.Errorf("%w: give another -dir", err)
+		return nil, fmt.Errorf("%w: choose another -dir", err)
 	}
 	return l, l.lockDir(dir)
 }
@@ -74,7 +74,7 @@ func openPackage() (*layout, error) {
 		tokenFile: command.RootTokenFile, progressFile: "/etc/consul.enrolling",
 	}
 	if _, err := exec.LookPath("systemctl"); err != nil || !exists("/run/systemd/system") {
-		return nil, errors.New("systemd does not run on this machine: give a directory with -dir, and start the agent yourself")
+		return nil, errors.New("systemd is not running on this machine: give a directory with -dir, and start the agent yourself")
 	}
 	agent, err := user.Lookup("consul")
 	if err != nil || !exists(l.configDir) {
@@ -90,7 +90,8 @@ func (l *layout) lockDir(dir string) (err error) {
 		return err
 	}
 	if err := syscall.Flock(int(l.lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return errors.Join(fmt.Errorf(`another "consul init" or "consul enroll" uses %s (%w): wait for it`, dir, err), l.lock.Close())
+		return errors.Join(fmt.Errorf(`another "consul init" or "consul enroll" is using %s (%w): wait until it has finished`, dir, err),
+			l.lock.Close())
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func TestRefusals(t *testing.T) {
 		{line: "enroll " + secret, want: "cannot be an argument"},
 		{line: "enroll -file=" + secret, want: "check the name after -file"},
 		{line: "enroll -node=a/b", want: "is not valid"},
-		{line: "enroll -bind=0.0.0.0", want: "not one address of this machine"},
+		{line: "enroll -bind=0.0.0.0", want: "must be exactly one of this machine's addresses"},
 		{line: "enroll", file: "config/a.hcl", text: `retry_join = ["a"]`, want: "sets retry_join"},
 		{line: "enroll", file: "config/a.hcl", text: `log_level = "loud"`, want: "Invalid log level"},
 		{line: "enroll", file: "config/a.hcl", text: `service { name = "web" }`, want: "no invitation was given"},

@@ -102,7 +102,7 @@ func (s *setup) startUnit(ctx context.Context, id *trust.Identity, settings *con
 	answers := func(ctx context.Context) error {
 		addrs, _ := agent.LookupHost(ctx, name+".") // the error would name the server in resolv.conf
 		if !slices.Contains(addrs, settings.Addresses.AdvertiseLAN.String()) {
-			return errors.New("its DNS does not answer " + name)
+			return errors.New("its DNS server does not resolve " + name)
 		}
 		return nil
 	}
@@ -159,7 +159,7 @@ func (s *setup) sayHowToStart(id *trust.Identity, settings *configs.Settings) {
 	switch {
 	case !s.existing:
 		s.Say("Start the agent:\n    consul agent -config-dir=%s", s.configDir)
-		s.Say("Other commands need:\n    export CONSUL_HTTP_ADDR=%s CONSUL_HTTP_TOKEN_FILE=%s %s=%s",
+		s.Say("Before you run other commands, set these variables:\n    export CONSUL_HTTP_ADDR=%s CONSUL_HTTP_TOKEN_FILE=%s %s=%s",
 			httpAddress(settings), s.tokenFile, command.IdentityDirEnv, s.identityDir)
 	case mustLead(id):
 		s.Say(`Restart the agent. Then make it the leader with "consul operator raft transfer-leader -id=ID".`)
@@ -170,7 +170,7 @@ func (s *setup) sayHowToStart(id *trust.Identity, settings *configs.Settings) {
 
 func (s *setup) sayNextSteps(id *trust.Identity) {
 	if id.Management == "" {
-		s.Say(`"consul doctor" checks this machine.`)
+		s.Say(`To check this machine, run "consul doctor".`)
 		return
 	}
 	sudo := ""

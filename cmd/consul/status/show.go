@@ -63,7 +63,7 @@ func headline(r *situation.Report) string {
 	case r.State == situation.Unknown:
 		return "not everything could be checked"
 	}
-	return "a check fails"
+	return "a check is failing"
 }
 
 // answeredFrom returns the words that follow "down" if a failover covers all the services.
@@ -77,7 +77,7 @@ func answeredFrom(r *situation.Report, services summary.Names) string {
 func figures(r *situation.Report) string {
 	s := r.Servers
 	if !s.Reached {
-		return " This is what the agent knows by itself."
+		return " This report shows only what the agent itself knows."
 	}
 	text := " " + count(s.Voters, "server", "servers")
 	if s.Checked {

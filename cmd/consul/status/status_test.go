@@ -70,7 +70,7 @@ func TestWatchPrintsChanges(t *testing.T) {
 func TestMistypedDatacenterIsNoOutage(t *testing.T) {
 	for dc, c := range map[string]commandtest.Case{
 		"asm": {Code: 1, Errs: `The servers know no datacenter named "asm". Did you mean "ams"? They know ams, fra.` + "\n"},
-		"ams": {Code: 3, Out: "ams: a check fails. This is what the agent knows by itself.\n"},
+		"ams": {Code: 3, Out: "ams: a check is failing. This report shows only what the agent itself knows.\n"},
 	} {
 		c.Args = []string{"status", "-datacenter=" + dc}
 		c.Check(t, Commands(), commandtest.Answering(t, map[string]string{

@@ -27,7 +27,7 @@ export function follow(decorate, shown) {
     write(state, lostSince ? "not live" : heldBack ? "selection kept" : "live");
     old.hidden = !lostSince;
     if (!lostSince) return;
-    if (lostSince === recalled) write(old, `No answer from the servers. This is the last known state, of ${clock(recalled)}.`);
+    if (lostSince === recalled) write(old, `No answer from the servers. This is the last known state, as of ${clock(recalled)}.`);
     else write(old, `No answer since ${clock(lostSince)}.${showsData() ? " This is the last known state." : ""}`);
   }
 
