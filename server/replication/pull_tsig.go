@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/sleep"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
@@ -51,11 +50,6 @@ func (s *Replicator) primaryKeys(ctx context.Context, index uint64) ([]*dnszone.
 	options := s.PrimaryReadOptions(index)
 	out, err := rpc.Call(ctx, &s.source, rpc.TSIGList, &rpc.TSIGListRequest{ReadOptions: options, Secrets: true})
 	switch {
-	case errors.Is(err, fault.NotFound) && !s.deps.Zones.HasZones(): // the primary was downgraded to release 0.2.0
-		if index > 0 {
-			sleep.For(ctx, primaryWait)
-		}
-		return nil, 1, nil
 	case errors.Is(err, fault.Denied) && options.Token == s.agentReplicationToken(): // a replaced token says nothing about the present one
 	case err != nil:
 		return nil, 0, err

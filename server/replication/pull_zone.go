@@ -8,7 +8,6 @@ import (
 	"reflect"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/sleep"
 	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
@@ -29,12 +28,6 @@ func (s *Replicator) primaryZones(ctx context.Context, index uint64) (*rpc.ZoneL
 
 func (s *Replicator) pullZones(ctx context.Context, index uint64) (uint64, error) {
 	out, err := s.primaryZones(ctx, index)
-	if errors.Is(err, fault.NotFound) && !s.deps.Zones.HasZones() { // the primary was downgraded to release 0.2.0
-		if index > 0 {
-			sleep.For(ctx, primaryWait)
-		}
-		return 1, nil
-	}
 	if err != nil {
 		return 0, err
 	}

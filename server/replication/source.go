@@ -106,24 +106,17 @@ func (p *Source) Call(ctx context.Context, method string, in, out any) error {
 // ask returns the primary's status, including the ID of its data. It sends no token, because a primary that has lost its data knows
 // no tokens.
 //
-// A primary of release 0.2.0 reports no DataID. If this datacenter expects a DataID, ask substitutes the primary's cluster ID. The
-// two IDs are equal until the data are restored into another cluster.
+// Every supported release reports a DataID. If this datacenter expects one and gets none, ask fails, because it cannot tell whether
+// the primary still holds the same data.
 func (p *Source) ask(ctx context.Context) (*rpc.PrimaryReply, error) {
 	to := rpc.Target{Datacenter: p.s.Primary()}
 	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: to, Consistency: rpc.Consistent}}
 	out, err := rpc.Call(ctx, p.s.Remote, rpc.StatusPrimary, in)
-	if err != nil || out.DataID != "" || p.Expected() == "" {
-		return out, err
+	if err == nil && out.DataID == "" && p.Expected() != "" {
+		return nil, fault.Newf(fault.Unavailable, "the primary datacenter %s runs release 0.2.0 or older, which this server cannot "+
+			"replicate from: upgrade its servers", to.Datacenter)
 	}
-	stats, err := rpc.Call(ctx, p.s.Remote, rpc.RaftStats, &rpc.RaftStatsRequest{Target: to})
-	if err != nil {
-		return nil, err
-	}
-	if stats.ClusterID == "" {
-		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
-	}
-	out.DataID = stats.ClusterID
-	return out, nil
+	return out, err
 }
 
 // Verify checks that the primary still holds the data set that this datacenter replicates, by comparing their IDs. It adopts the

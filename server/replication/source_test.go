@@ -64,9 +64,6 @@ func (l *primaryLink) Call(ctx context.Context, method string, in, out any) erro
 	if meta := rpc.DataChecked(out); meta != nil && l.silent {
 		meta.DataCluster, meta.DataIndex = "", 0
 	}
-	if reply, ok := out.(*rpc.RaftStatsReply); ok {
-		reply.ClusterID = to.St.ClusterID()
-	}
 	return err
 }
 
@@ -285,6 +282,8 @@ func TestEmptyPrimaryKeepsMeshRoots(t *testing.T) {
 	})
 }
 
+// TestPrimaryOfEarlierRelease starts with copies that were made from release 0.2.0, which has no data IDs. Once the secondary knows an
+// ID, it refuses a primary of that release.
 func TestPrimaryOfEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := federate(t, true, true)
@@ -296,13 +295,19 @@ func TestPrimaryOfEarlierRelease(t *testing.T) {
 
 		f.link.connect(f.first, false)
 		time.Sleep(3 * time.Second)
-		f.link.connect(servertest.OpenPrimary(t, servertest.Master), true)
+		f.link.connect(servertest.OpenPrimary(t, servertest.Master), false)
 		f.want("empty, just after an upgrade", true, true)
 		f.secondary.Restore(t, before)
 		f.want("the secondary restored an archive without the ID", true, true)
 
 		f.link.connect(f.first, true)
-		f.want("gone back a release", true, false)
+		f.want("gone back to release 0.2.0", true, true)
+		const advice = "runs release 0.2.0 or older"
+		if _, err := f.accept(servertest.Master, "dc1"); err == nil || !strings.Contains(err.Error(), advice) {
+			t.Errorf("accept(dc1) = %v, want an error with %q", err, advice)
+		}
+		f.link.connect(f.first, false)
+		f.want("upgraded again", true, false)
 		f.follows(f.first, "new")
 	})
 }
