@@ -270,7 +270,7 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 	case err != nil:
 		p.fault("wan", "check the servers there; consul members -wan shows their status", "%s does not answer: %v", dc, err)
 	case relayed && !measured && unasked != nil:
-		p.advise("wan", "set a token that has operator:read; if that datacenter runs release 0.2.0, ask there for a name of this one",
+		p.advise("wan", "set a token that has operator:read",
 			"%s answers through a relay, but the return path could not be checked: %v", dc, unasked)
 	}
 	if decided {
