@@ -49,7 +49,8 @@ func (s *serverSet) trust(sv Server) context.Context {
 	return s.calm
 }
 
-// isOld reports whether a server runs release 0.2.0 or earlier.
+// isOld reports whether a server runs release 0.2.0 or earlier, or ran it when it was last seen. A file that release 0.3.0 or 0.4.0 has
+// saved may list such a server.
 func (sv Server) isOld() bool { return !sv.Handshakes && sv.Level < capability.Federation }
 
 // replacedBy reports whether the set's raft cluster is known and none of the given servers belongs to it.

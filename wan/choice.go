@@ -127,8 +127,9 @@ func (c choice) running(servers []clusterServer) bool {
 // over only if it runs on the same machines.
 func (c choice) decide(servers []clusterServer, starting bool) choice {
 	if c.Cluster == "" {
-		// Do not choose while any server runs release 0.2.0. Such servers announce no cluster ID, so the only announced ID could
-		// belong to another cluster with the same datacenter name.
+		// Do not choose while any server runs release 0.2.0, or ran it when it was last seen: a file that release 0.3.0 or 0.4.0 has
+		// saved may list such a server. It announces no cluster ID, so the only announced ID could belong to another cluster with
+		// the same datacenter name.
 		old := slices.ContainsFunc(servers, func(s clusterServer) bool { return s.Level < capability.Federation })
 		if s, ok := largest(servers, func(s clusterServer) bool { return s.Cluster != "" }); ok && !old {
 			return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: cmp.Or(c.Rank, -time.Now().UnixMilli())}

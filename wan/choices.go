@@ -267,6 +267,8 @@ func (k *choices) dispute(dc string, servers []clusterServer, announced []announ
 // admits reports whether the server s may enter the pool. If two clusters share a datacenter name, the servers of both are normally
 // admitted. The exception is a server that would take the member name of a server in the chosen cluster, and so keep that server
 // from rejoining. If such a server has no cluster ID yet, it must wait until it has one.
+//
+// A server of release 0.2.0 never gets a cluster ID. It is always admitted, so that it is reported as an unsupported release.
 func (k *choices) admits(s clusterServer) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

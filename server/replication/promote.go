@@ -107,7 +107,8 @@ func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.To
 	return token, nil
 }
 
-// checkReleases returns an error if a server in any datacenter is too old to support promotions.
+// checkReleases returns an error if a server in any datacenter is too old to support promotions, which need release 0.3.0. It adds a
+// warning for failed servers that gossip has not seen since this server started, because those may run any release.
 func (s *Replicator) checkReleases(out *promotion.Outcome) error {
 	if err := s.Store.RequireLevel(capability.Federation); err != nil {
 		return fmt.Errorf("datacenter %s cannot be promoted: %w", s.Config.Datacenter, err)
