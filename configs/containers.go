@@ -39,11 +39,13 @@ func (r *resolver) containers(s *Settings) containers.Config {
 	if !catalog.Printable(value(f.Token)) {
 		r.errorf("containers.token", "containers.token contains a newline or another control character: remove it")
 	}
+	deniesByDefault := s.ACL.Enabled && s.ACL.DefaultPolicy == "deny"
+	hasToken := value(f.Token) != "" || value(r.f.IdentityDir) != ""
 	switch {
 	case f.Enabled == nil && f != containersFile{}:
 		r.warnf(r.first("containers.socket", "containers.token", "containers.network", "containers.image_names", "containers.unnamed"),
 			"the containers block has no effect: set containers.enabled = true")
-	case c.Enabled && s.ACL.Enabled && s.ACL.DefaultPolicy == "deny" && value(f.Token) == "" && value(r.f.IdentityDir) == "":
+	case c.Enabled && deniesByDefault && !hasToken:
 		r.warnf("containers.enabled", "containers are registered with the anonymous token: set containers.token to one with service:write")
 	}
 	if !c.Enabled {

@@ -56,7 +56,8 @@ func Applied(old, new *Settings) []string {
 func compare(path string, a, b reflect.Value, add func(string)) {
 	for _, f := range hclconf.Fields(a.Type()) {
 		name, _, _ := strings.Cut(f.Tag.Get("hcl"), ",")
-		if name == "" || (path == "" && (name == "services" || name == "checks" || name == "watches")) {
+		definitions := path == "" && (name == "services" || name == "checks" || name == "watches")
+		if name == "" || definitions {
 			continue
 		}
 		x, y := a.FieldByIndex(f.Index), b.FieldByIndex(f.Index)

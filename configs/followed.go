@@ -75,7 +75,8 @@ func isOwnAPI(s *Settings, addr string) bool {
 	}
 	to, err := netip.ParseAddrPort(u.Host)
 	return err == nil && slices.ContainsFunc(slices.Concat(s.Addresses.HTTP, s.Addresses.HTTPS), func(own netip.AddrPort) bool {
-		return own == to || (own.Port() == to.Port() && own.Addr().IsUnspecified() &&
-			(to.Addr().IsLoopback() || to.Addr() == s.Addresses.AdvertiseLAN))
+		onAllAddresses := own.Port() == to.Port() && own.Addr().IsUnspecified()
+		thisMachine := to.Addr().IsLoopback() || to.Addr() == s.Addresses.AdvertiseLAN
+		return own == to || (onAllAddresses && thisMachine)
 	})
 }

@@ -37,7 +37,9 @@ func (s *Settings) WithIdentity(id *trust.Identity) (*Settings, error) {
 		return nil, fault.Newf(fault.Invalid, "this machine is enrolled with node_name = %q, datacenter = %q, server = %t and domain = %q: "+
 			"set these keys, or revoke the machine and enrol it again", self.Name, self.Site.Datacenter, self.Server, id.Ledger.Domain)
 	}
-	if !self.Server || (id.Ledger.Adopted && !id.NewSite) || s.Server.Bootstrap || s.Server.BootstrapExpect > 0 {
+	adoptedSite := id.Ledger.Adopted && !id.NewSite
+	configured := s.Server.Bootstrap || s.Server.BootstrapExpect > 0
+	if !self.Server || adoptedSite || configured {
 		return s, nil
 	}
 	next := *s

@@ -111,8 +111,12 @@ func (in *Input) given(flag string) string {
 
 // isDefaultCommand reports whether the flags are those of the Dockerfile's CMD, which the user has not written.
 func (in *Input) isDefaultCommand() bool {
-	return in.Image.Inside() && !in.Dev && in.given("data-dir") == in.Image.dataDir() && containsFile(in.Files, in.Image.configDir()) &&
-		in.given("client") == "0.0.0.0" && in.given("server") == "true" && in.given("bootstrap-expect") == "1"
+	if !in.Image.Inside() || in.Dev {
+		return false
+	}
+	defaultDirs := in.given("data-dir") == in.Image.dataDir() && containsFile(in.Files, in.Image.configDir())
+	singleServer := in.given("server") == "true" && in.given("bootstrap-expect") == "1"
+	return defaultDirs && singleServer && in.given("client") == "0.0.0.0"
 }
 
 // takeFlags merges the flags over the other sources. The image's default command yields to a configured data_dir, unless an agent

@@ -137,5 +137,6 @@ func (p *Pool) answersWith(ctx context.Context, addr string, key []byte) bool {
 	}
 	frame, _ := io.ReadAll(io.LimitReader(c, maxPacket)) // an incomplete frame fails to decrypt
 	msg, err = decryptFrame([][]byte{key}, frame, p.cfg.Label)
-	return err == nil && len(msg) > 0 && msg[0] == wireAck && decode(msg[1:], &ack) && ack == ping
+	isAck := err == nil && len(msg) > 0 && msg[0] == wireAck
+	return isAck && decode(msg[1:], &ack) && ack == ping
 }

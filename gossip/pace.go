@@ -92,8 +92,9 @@ func findTimers(ml *memberlist.Memberlist) (t libraryTimers, err error) {
 				"bug: gossip cannot slow down while idle, because this version of memberlist has other counters; please report this")
 		}
 	}
-	if !tickers.IsValid() || tickers.Type() != reflect.TypeFor[[]*time.Ticker]() || tickers.Len() != 2 ||
-		!queue.IsValid() || queue.Type() != reflect.TypeFor[*memberlist.TransmitLimitedQueue]() {
+	knownTickers := tickers.IsValid() && tickers.Type() == reflect.TypeFor[[]*time.Ticker]() && tickers.Len() == 2
+	knownQueue := queue.IsValid() && queue.Type() == reflect.TypeFor[*memberlist.TransmitLimitedQueue]()
+	if !knownTickers || !knownQueue {
 		return t, errors.New(
 			"bug: gossip cannot slow down while idle, because this version of memberlist has other timers; please report this")
 	}

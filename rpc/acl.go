@@ -153,10 +153,16 @@ func (r *ACLTokenListRequest) Wants(t *acl.Token) bool {
 	named := func(id string, links []acl.Link) bool {
 		return id == "" || slices.ContainsFunc(links, func(l acl.Link) bool { return strings.EqualFold(l.ID, id) })
 	}
-	return !(r.Global && t.Local) && named(r.Policy, t.Policies) && named(r.Role, t.Roles) &&
-		(r.AuthMethod == "" || t.AuthMethod == r.AuthMethod) &&
-		(r.ServiceName == "" ||
-			slices.ContainsFunc(t.ServiceIdentities, func(s acl.ServiceIdentity) bool { return s.ServiceName == r.ServiceName }))
+	ofService := func(s acl.ServiceIdentity) bool { return s.ServiceName == r.ServiceName }
+	switch {
+	case r.Global && t.Local:
+		return false
+	case r.AuthMethod != "" && t.AuthMethod != r.AuthMethod:
+		return false
+	case r.ServiceName != "" && !slices.ContainsFunc(t.ServiceIdentities, ofService):
+		return false
+	}
+	return named(r.Policy, t.Policies) && named(r.Role, t.Roles)
 }
 
 // ACLTokensReply lists tokens, sorted by accessor ID.

@@ -131,8 +131,10 @@ func (s *Server) caForget(ctx context.Context, in *rpc.ForgetDatacenterRequest) 
 // WAN pool. forgetAtPrimary continues if that error is fault.NotFound, since the pool drops dead datacenters long before the CA
 // does.
 func (s *Server) forgetAtPrimary(ctx context.Context, in *rpc.ForgetDatacenterRequest, fromPool error) error {
-	if (fromPool != nil && !errors.Is(fromPool, fault.NotFound)) || s.Config.MeshOff ||
-		s.Store.CA() == nil || in.Name == s.Primary() {
+	if fromPool != nil && !errors.Is(fromPool, fault.NotFound) {
+		return fromPool
+	}
+	if s.Config.MeshOff || s.Store.CA() == nil || in.Name == s.Primary() {
 		return fromPool
 	}
 	out, err := rpc.Call(ctx, s.Remote, rpc.CAForget,

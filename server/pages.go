@@ -90,10 +90,12 @@ func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.Hist
 		search := strings.ToLower(in.Search)
 		found := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
 		out.Changes, out.Since = log.List(in.Kind, rpc.MaxListed, func(c *history.Change) bool {
-			return out.Now.Sub(c.At) <= in.Last &&
-				(in.Node == "" || catalog.EqualFold(c.Node, in.Node)) &&
-				(in.Service == "" || catalog.EqualFold(c.Service, in.Service) || (c.Service == "" && hosts[c.Node])) &&
-				slices.ContainsFunc([]string{c.Name, c.Service, c.Node, c.ID}, found) && s.mayReadChange(v, c)
+			if out.Now.Sub(c.At) > in.Last {
+				return false
+			}
+			ofNode := in.Node == "" || catalog.EqualFold(c.Node, in.Node)
+			ofService := in.Service == "" || catalog.EqualFold(c.Service, in.Service) || (c.Service == "" && hosts[c.Node])
+			return ofNode && ofService && slices.ContainsFunc([]string{c.Name, c.Service, c.Node, c.ID}, found) && s.mayReadChange(v, c)
 		})
 		if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) {
 			// v.Authorizer is asked directly, so that an ACL dry run does not report this as a denial.

@@ -146,17 +146,25 @@ type absence struct {
 
 func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 	a := m.cache.absence.Load()
-	if a == nil || a.proof.session == nil || a.proof.session != m.upstream.session.Load() ||
-		m.own(datacenter) != nil || m.full.former.Load() {
+	if a == nil || a.proof.session == nil || a.proof.session != m.upstream.session.Load() {
+		return false
+	}
+	if m.own(datacenter) != nil || m.full.former.Load() {
 		return false
 	}
 	hash, now := hashOf(k, name), time.Now()
 	if m.confirm.mayAsk(hash, now) {
 		return false
 	}
+	if m.stateAt(a.proof, now).Stale || a.proof.resume().before(a.dropped) {
+		return false
+	}
 	// A name's own entry takes precedence over the name index.
-	return !m.stateAt(a.proof, now).Stale && !a.proof.resume().before(a.dropped) &&
-		!a.hashes.has(hash) && !m.cache.mentioned.has(hash) && !(k == KindNode && a.parents && a.hashes.has(hashOf(kindParent, name)))
+	if a.hashes.has(hash) || m.cache.mentioned.has(hash) {
+		return false
+	}
+	isParent := k == KindNode && a.parents && a.hashes.has(hashOf(kindParent, name))
+	return !isParent
 }
 
 func (m *Mirror) OnChange(changed func(datacenter string, s Subject)) {

@@ -64,7 +64,8 @@ const (
 // Lasts returns how long the outcome of a lookup may be cached, counted from the start of the lookup. The caller reads v
 // after the lookup.
 func (v *Validity) Lasts(st State, err error) time.Duration {
-	if err == nil && !st.Stale && st.Session != 0 && st.Session == v.Session && st.Age <= v.age {
+	sameSession := st.Session != 0 && st.Session == v.Session
+	if err == nil && !st.Stale && sameSession && st.Age <= v.age {
 		// The answer is not older than the view, so the stamp changes before the answer is stale.
 		if v.Touch > 0 {
 			return v.Touch

@@ -299,7 +299,8 @@ func SerialSubject(apex string) Subject { return Subject{kindSerial, apex} }
 // notifyDocument reports a change of a document. Either version may be nil.
 func (l listeners) notifyDocument(s Subject, old, now *changefeed.Document) {
 	was, is := zoneOf(old), zoneOf(now)
-	if len(l) == 0 || was == nil || is == nil || was == is || is.Version(was.Sum()) == nil {
+	twoVersions := was != nil && is != nil && was != is
+	if len(l) == 0 || !twoVersions || is.Version(was.Sum()) == nil {
 		l.notify(s.Kind, s.Name)
 		return
 	}

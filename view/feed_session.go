@@ -371,8 +371,10 @@ func (s *feedSession) mustForget(sub *feedSubscription) bool {
 // disks are rolled back, a position refers to a different history.
 func (s *feedSession) resumes(sub *feedSubscription) bool {
 	// With ACL filtering, the old content may omit names that have since become readable.
-	return s.feed.deps.FilterFor == nil && !sub.complete && sub.sum == 0 && sub.from.Cluster != "" &&
-		sub.from.sameLife(s.feed.life) && sub.from.Index >= s.feed.ring.floor
+	if s.feed.deps.FilterFor != nil || sub.complete || sub.sum != 0 {
+		return false
+	}
+	return sub.from.Cluster != "" && sub.from.sameLife(s.feed.life) && sub.from.Index >= s.feed.ring.floor
 }
 
 // hasSum reports whether a subscriber has sent the fingerprint of content from this epoch.

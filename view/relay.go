@@ -168,7 +168,10 @@ func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
 // indexEnded reports whether the mirror has no name index and is not waiting for a server to send it. The caller holds m.mu.
 func (m *Mirror) indexEnded() bool {
 	e := m.index.entry
-	return !e.subscribed.Load() || (m.index.absent == nil && m.upstream.connected() && e.seq == 0 && !e.queued)
+	if !e.subscribed.Load() {
+		return true
+	}
+	return m.index.absent == nil && m.upstream.connected() && e.seq == 0 && !e.queued
 }
 
 // indexEnd returns the event that tells a subscriber why the relay has no name index.

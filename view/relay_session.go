@@ -205,8 +205,9 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 		return s.indexEvents(sub, e, first, v)
 	}
 	same := last != nil && last.content == v.content
+	hasSum := first && !sub.complete && sub.sum != 0 && sub.from.sameLife(v.position)
 	switch {
-	case first && !sub.complete && sub.sum != 0 && sub.from.sameLife(v.position) && sub.sum == sub.entry.sumOf(v.service):
+	case hasSum && sub.sum == sub.entry.sumOf(v.service):
 		e.Changes = v.service.unchanged()
 	case !first && same && last.position.sameLife(v.position):
 		return nil // unchanged; heartbeats keep the subscriber's copy fresh

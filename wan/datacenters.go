@@ -140,8 +140,8 @@ type RemoteServer struct {
 func (p *Pool) RemoteServers() (out []RemoteServer) {
 	own := p.cfg.Identity.Datacenter
 	for _, m := range withoutFormerNames(p.Members()) {
-		if sv := m.Server; sv != nil && (m.Status == gossip.StatusAlive || m.Status == gossip.StatusFailed) &&
-			sv.Datacenter != own && !p.IsDuplicate(sv) {
+		present := m.Status == gossip.StatusAlive || m.Status == gossip.StatusFailed
+		if sv := m.Server; sv != nil && present && sv.Datacenter != own && !p.IsDuplicate(sv) {
 			chosen := p.choices.get(sv.Datacenter)
 			sv.Cluster = cmp.Or(sv.Cluster, chosen.Cluster)
 			out = append(out, RemoteServer{

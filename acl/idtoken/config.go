@@ -111,9 +111,15 @@ var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.ES256, jose.ES384, jose.ES512, jose.PS256, jose.PS384, jose.PS512, jose.EdDSA,
 }
 
+// hasBrowserSettings reports whether c has a setting that only browser logins use.
+func (c *Config) hasBrowserSettings() bool {
+	client := c.OIDCClientID != "" || c.OIDCClientSecret != "" || c.OIDCClientAssertion != nil || c.OIDCClientUsePKCE != nil
+	lists := len(c.OIDCScopes)+len(c.OIDCACRValues)+len(c.AllowedRedirectURIs) > 0
+	return client || lists || c.VerboseOIDCLogging
+}
+
 func (c *Config) validate() error {
-	if c.OIDCClientID != "" || c.OIDCClientSecret != "" || c.OIDCClientAssertion != nil || c.OIDCClientUsePKCE != nil ||
-		len(c.OIDCScopes)+len(c.OIDCACRValues)+len(c.AllowedRedirectURIs) > 0 || c.VerboseOIDCLogging {
+	if c.hasBrowserSettings() {
 		return errors.New(
 			"OIDCClientID, OIDCClientSecret, OIDCScopes, " +
 				"AllowedRedirectURIs and other settings for browser logins are not supported by type \"jwt\"")

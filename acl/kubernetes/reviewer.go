@@ -149,7 +149,8 @@ func (r *Reviewer) review(ctx context.Context, token string) (*acl.ServiceAccoun
 	}
 	full, ok := strings.CutPrefix(s.User.Username, userPrefix)
 	namespace, name, two := strings.Cut(full, ":")
-	if !ok || !two || !label.MatchString(namespace) || len(name) > maxName || !subdomain.MatchString(name) {
+	validNames := label.MatchString(namespace) && len(name) <= maxName && subdomain.MatchString(name)
+	if !ok || !two || !validNames {
 		return nil, fmt.Errorf(
 			"the token belongs to the Kubernetes user %s, which is not a service account: log in with the token of one",
 			quoted(s.User.Username))

@@ -47,8 +47,12 @@ func (r *Caller) Call(ctx context.Context, method string, in, out any) error {
 
 // canAnswer reports whether the request can be served from the view.
 func (r *Caller) canAnswer(in *rpc.ServiceRequest) bool {
-	return in.Cached && (in.Datacenter == "" || in.Datacenter == r.Datacenter) && view.ServiceSubject(in.Service).Valid() &&
-		!in.Connect && !in.Ingress && !in.Central && in.Near == "" && (r.Token == nil || in.Token == r.Token())
+	local := in.Datacenter == "" || in.Datacenter == r.Datacenter
+	plain := !in.Connect && !in.Ingress && !in.Central && in.Near == ""
+	if !in.Cached || !local || !plain || !view.ServiceSubject(in.Service).Valid() {
+		return false
+	}
+	return r.Token == nil || in.Token == r.Token()
 }
 
 func (r *Caller) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.InstancesReply) error {

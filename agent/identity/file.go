@@ -41,8 +41,8 @@ func Load(dir string) (*trust.Identity, error) {
 	}
 	var e envelope
 	id := new(trust.Identity)
-	if json.Unmarshal(data, &e) != nil || e.Format != fileFormat || e.Sum != crc32.ChecksumIEEE(e.Identity) ||
-		json.Unmarshal(e.Identity, id) != nil || id.Ledger == nil || len(id.Ledger.Roots) == 0 {
+	intact := json.Unmarshal(data, &e) == nil && e.Format == fileFormat && e.Sum == crc32.ChecksumIEEE(e.Identity)
+	if !intact || json.Unmarshal(e.Identity, id) != nil || id.Ledger == nil || len(id.Ledger.Roots) == 0 {
 		return nil, fmt.Errorf("%s is damaged, or from a later release: restore it, or revoke this machine, delete the file and enrol again", path)
 	}
 	if unreadable != nil {

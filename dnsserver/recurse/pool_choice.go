@@ -219,7 +219,8 @@ func (p *pool) choose(a *attempt, n need) (_ *conn, open bool) {
 	}
 	// Queries share a connection until one of them is overdue, because most servers work on many at a time.
 	c := leastLoaded(s.moving)
-	if c != nil && c.load() < queriesPerConn && !p.serial && !a.suspect && !n.extra {
+	mayShare := !p.serial && !a.suspect && !n.extra
+	if c != nil && c.load() < queriesPerConn && mayShare {
 		return c, false
 	}
 	if len(s.moving) < maxConns && len(p.conns) < maxOpen {

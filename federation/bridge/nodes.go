@@ -64,8 +64,10 @@ func (n *node) imported() bool {
 // i, as happens after "consul migrate". Such an instance is neither imported nor published.
 func (n *node) hasTwin(i *catalog.Instance) bool {
 	s := n.services[catalog.Fold(i.Service.ID)]
-	return s != nil && !s.Followed() && !n.hasAgent() && n.Address == i.Node.Address &&
-		s.Name == i.Service.Name && s.Address == i.Service.Address && s.Port == i.Service.Port
+	if s == nil || s.Followed() || n.hasAgent() {
+		return false
+	}
+	return n.Address == i.Node.Address && s.Name == i.Service.Name && s.Address == i.Service.Address && s.Port == i.Service.Port
 }
 
 // checksByService groups n's checks by case-folded service ID. Node-level checks are under "".
@@ -103,8 +105,9 @@ func (n *node) additions(have *node) []catalog.Registration {
 			o.Notes != c.Notes || o.Output != c.Output || o.ServiceID != c.ServiceID
 	}
 	var out []catalog.Registration
-	if have.Address != n.Address || !maps.Equal(have.Meta, n.Meta) || locality(have.Node) != locality(n.Node) ||
-		!maps.Equal(have.TaggedAddresses, n.TaggedAddresses) || slices.ContainsFunc(checks[""], differs) {
+	sameNode := have.Address == n.Address && maps.Equal(have.Meta, n.Meta) && locality(have.Node) == locality(n.Node) &&
+		maps.Equal(have.TaggedAddresses, n.TaggedAddresses)
+	if !sameNode || slices.ContainsFunc(checks[""], differs) {
 		out = append(out, catalog.Registration{Node: n.Node, Checks: checks[""]})
 	}
 	for id, s := range n.services {

@@ -315,8 +315,10 @@ func (p *publisher) send(ctx context.Context, object, path string, body any) (do
 // That includes HTTP 500, which Consul returns for invalid entries.
 func refuses(err error) bool {
 	status := consulhttp.Status(err)
-	return status.Code != 0 && status.Code <= http.StatusInternalServerError && status.Code != http.StatusTooManyRequests &&
-		!strings.Contains(status.Text, "ACL not found") && !strings.Contains(status.Text, "No cluster leader")
+	if status.Code == 0 || status.Code > http.StatusInternalServerError || status.Code == http.StatusTooManyRequests {
+		return false
+	}
+	return !strings.Contains(status.Text, "ACL not found") && !strings.Contains(status.Text, "No cluster leader")
 }
 
 // registration returns the request body for /v1/catalog/register. Newer fields are omitted when

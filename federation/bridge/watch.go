@@ -194,8 +194,8 @@ func (r *reader) fail(err error, repeated bool) {
 	r.due.set(r.alive.at, r.changed)
 	// Count the request as tried only if the failure is persistent. A transient failure must not let the copy count as fully loaded
 	// while this result is missing.
-	lasting := repeated || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errFiltered) ||
-		(refuses(err) && consulhttp.Status(err).Code == http.StatusForbidden)
+	forbidden := refuses(err) && consulhttp.Status(err).Code == http.StatusForbidden
+	lasting := repeated || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errFiltered) || forbidden
 	r.index = 0
 	if !r.tried && lasting {
 		r.tried = true

@@ -215,7 +215,10 @@ const linksReturn = 20 * time.Second
 // and are reachable only through the hub.
 func (p *Pools) awaitsLinks() bool {
 	age := time.Since(p.created)
-	if !p.cfg.AcceptsLinks || !p.inWAN() || age > linksReturn || (age > linksReturn/2 && len(p.WANDatacenters()) > 1) {
+	if !p.cfg.AcceptsLinks || !p.inWAN() {
+		return false
+	}
+	if age > linksReturn || (age > linksReturn/2 && len(p.WANDatacenters()) > 1) {
 		return false
 	}
 	return p.self.Restore || p.restoring.Load()

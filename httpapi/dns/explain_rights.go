@@ -77,7 +77,11 @@ func withholdServers(e *dnsserver.Explanation, reads func(acl.Resource, string) 
 // service:read for each service that the name resolves to. To see a drain, the token also needs node:read for at least one drained
 // instance.
 func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
-	if b.Guard == nil || (e.Steering == nil && e.Kind != "service" && e.Record == nil && len(e.Steps) == 0) {
+	if b.Guard == nil {
+		return
+	}
+	mayReveal := e.Steering != nil || e.Kind == "service" || e.Record != nil || len(e.Steps) > 0
+	if !mayReveal {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)

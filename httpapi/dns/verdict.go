@@ -229,7 +229,8 @@ func (c *inquiry) quoteChecks(d *Verdict, e *dnsserver.Explanation) {
 
 // recallRemoval reports who removed the service or the record that the name would resolve to.
 func (c *inquiry) recallRemoval(d *Verdict, e *dnsserver.Explanation, last dnsserver.ExplainedStep) {
-	if (e.Status == "NOERROR" && e.Records > 0) || e.Status == "SERVFAIL" || len(e.Instances) > 0 || last.Asked() {
+	answered := e.Status == "NOERROR" && e.Records > 0
+	if answered || e.Status == "SERVFAIL" || len(e.Instances) > 0 || last.Asked() {
 		return
 	}
 	var service, record string

@@ -12,8 +12,10 @@ import (
 // the agent has no such service, if the servers cannot be queried, or if the caller may not read both the agent and the service.
 func (b *Base) RefusedService(ctx context.Context, who *acl.Principal, datacenter, name string) (problem, remedy string) {
 	own := b.Settings()
-	if b.ReviewTokens == nil || who == nil || !catalog.EqualFold(datacenter, own.Datacenter) ||
-		!who.Authorizer.Allowed(acl.Agent, own.NodeName, acl.Read) || !who.Authorizer.Allowed(acl.Service, name, acl.Read) {
+	if b.ReviewTokens == nil || who == nil || !catalog.EqualFold(datacenter, own.Datacenter) {
+		return "", ""
+	}
+	if !who.Authorizer.Allowed(acl.Agent, own.NodeName, acl.Read) || !who.Authorizer.Allowed(acl.Service, name, acl.Read) {
 		return "", ""
 	}
 	review, err := b.ReviewTokens(ctx)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -109,8 +110,9 @@ func (a handlers) authorize(_ http.ResponseWriter, r *http.Request) (any, error)
 func parseClient(uri string) (namespace, service string, err error) {
 	if u, err := url.Parse(uri); err == nil && u.Scheme == "spiffe" {
 		p := strings.Split(strings.TrimPrefix(u.Path, "/ap/default"), "/")
+		serviceForm := len(p) == 7 && slices.Equal([]string{p[0], p[1], p[3], p[5]}, []string{"", "ns", "dc", "svc"})
 		switch {
-		case len(p) == 7 && p[0] == "" && p[1] == "ns" && p[3] == "dc" && p[5] == "svc" && p[2] != "" && p[4] != "" && p[6] != "":
+		case serviceForm && p[2] != "" && p[4] != "" && p[6] != "":
 			return p[2], p[6], nil
 		case len(p) == 1 || p[1] == "agent" || p[1] == "gateway":
 			return "", "", edge.BadRequest("ClientCertURI not a valid Service identifier")

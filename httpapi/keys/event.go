@@ -53,9 +53,9 @@ func (s eventAPI) list(w http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	q := r.URL.Query()
 	want := kv.Event{NodeFilter: q.Get("node"), ServiceFilter: q.Get("service"), TagFilter: q.Get("tag")}
+	matches := func(got, wanted string) bool { return wanted == "" || got == wanted }
 	pass := func(e *kv.Event) bool {
-		return (want.NodeFilter == "" || e.NodeFilter == want.NodeFilter) &&
-			(want.ServiceFilter == "" || e.ServiceFilter == want.ServiceFilter) && (want.TagFilter == "" || e.TagFilter == want.TagFilter)
+		return matches(e.NodeFilter, want.NodeFilter) && matches(e.ServiceFilter, want.ServiceFilter) && matches(e.TagFilter, want.TagFilter)
 	}
 	if _, err := s.Principal(r); err != nil {
 		return nil, err

@@ -77,7 +77,8 @@ func (r *reportBuilder) mayAsk(s Source) bool {
 		return r.local && ((s == Machine && r.loopback) || r.reads(acl.Agent, r.Settings().NodeName))
 	}
 	servers := r.report.Servers
-	return r.reads(acl.Operator, "") && !r.foreign && (servers.Leader || (s == AnyServer && servers.Reached))
+	available := servers.Leader || (s == AnyServer && servers.Reached)
+	return r.reads(acl.Operator, "") && !r.foreign && available
 }
 
 func (r *reportBuilder) readComponent(ctx context.Context, c Component) {

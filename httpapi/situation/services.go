@@ -91,8 +91,9 @@ func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	}
 	silent := g.Check.CheckID == catalog.SerfHealth
 	// The servers and their service "consul" survive a mass failure, so they do not count.
-	f.Mass = (down && many(r.report.Services.Down.Count, r.report.Services.All-1)) ||
-		((down || silent) && many(g.Nodes.Count, r.report.Nodes-r.report.Servers.Voters))
+	manyServices := down && many(r.report.Services.Down.Count, r.report.Services.All-1)
+	manyNodes := (down || silent) && many(g.Nodes.Count, r.report.Nodes-r.report.Servers.Voters)
+	f.Mass = manyServices || manyNodes
 	if down {
 		f.State, f.Text = Down, r.withImpact(g.Down, f.Text)
 		if g.Degraded.Count > 0 {

@@ -40,8 +40,9 @@ func (c *Config) At() string {
 
 func (c *Config) Validate() error {
 	at := c.At()
-	if strings.ContainsAny(at, "{}?#%\\ ") || strings.Contains(at, "//") || strings.Contains(at, "/.") ||
-		strings.HasPrefix(at, "/v1/") || strings.HasPrefix(at, "/debug/") {
+	malformed := strings.ContainsAny(at, "{}?#%\\ ") || strings.Contains(at, "//") || strings.Contains(at, "/.")
+	reserved := strings.HasPrefix(at, "/v1/") || strings.HasPrefix(at, "/debug/")
+	if malformed || reserved {
 		return fault.InKey("ui_config.content_path",
 			"ui_config.content_path: must be a path such as /ui/, without special characters and not below /v1/ or /debug/")
 	}

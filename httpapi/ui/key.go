@@ -201,9 +201,11 @@ func download(c *call) (any, error) {
 // editable reports whether s survives a round trip through an HTML form. Browsers normalize line
 // endings and strip control characters.
 func editable(s string) bool {
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool {
-		return (r < ' ' && r != '\n' && r != '\r' && r != '\t') || r == 0x7f
-	}) {
+	stripped := func(r rune) bool {
+		space := r == '\n' || r == '\r' || r == '\t'
+		return (r < ' ' && !space) || r == 0x7f
+	}
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, stripped) {
 		return false
 	}
 	pairs := strings.Count(s, "\r\n")

@@ -261,7 +261,8 @@ func (w *rewriter) match(e *grammar.MatchExpression, path []string, s scope) err
 func (w *rewriter) collection(e *grammar.CollectionExpression, s scope) error {
 	list, _, err := s.resolve(e.Selector.Path)
 	t := s.typeOf(e.Selector.Path)
-	if err != nil || list > 0 || t == nil || (t.Kind() != reflect.Slice && t.Kind() != reflect.Map) {
+	isCollection := t != nil && (t.Kind() == reflect.Slice || t.Kind() == reflect.Map)
+	if err != nil || list > 0 || !isCollection {
 		return fmt.Errorf("Selector %q is not valid", e.Selector.String())
 	}
 	end := w.absent(e.Selector.Path, s, e.Op == grammar.CollectionOpAll)

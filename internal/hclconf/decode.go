@@ -202,7 +202,8 @@ func (d *decoder) structure(path string, n *Node, v reflect.Value) {
 			d.errs.add(f.KeyRange, "%s is no longer supported: %s", full, m.removed)
 			continue
 		}
-		if d.body && m.absent != "" && f.Value.Kind != Null && !blank && f.Value.Text != "default" {
+		isDefault := f.Value.Kind == Null || blank || f.Value.Text == "default"
+		if d.body && m.absent != "" && !isDefault {
 			d.errs.add(f.KeyRange, "%s: %s", full, m.absent)
 			continue
 		}
@@ -217,7 +218,8 @@ func (d *decoder) structure(path string, n *Node, v reflect.Value) {
 		if d.opts.Seen != nil {
 			d.opts.Seen(full, t.FieldByIndex(m.index), f)
 		}
-		if f.Value.Kind == Null || m.ignored || m.removed != "" || (blank && target.Type() == reflect.TypeFor[*time.Duration]()) {
+		unset := f.Value.Kind == Null || (blank && target.Type() == reflect.TypeFor[*time.Duration]())
+		if unset || m.ignored || m.removed != "" {
 			continue
 		}
 		if d.inList == 0 {
@@ -301,8 +303,10 @@ func (d *decoder) mismatch(path string, n *Node, want string) {
 			text = strconv.FormatBool(n.Bool)
 		}
 		hint := ""
+		boolInQuotes := n.Kind == String && want == "bool" && (text == "true" || text == "false")
+		intInQuotes := n.Kind == String && want == "int" && validNumber(text)
 		switch {
-		case n.Kind == String && ((want == "bool" && (text == "true" || text == "false")) || (want == "int" && validNumber(text))):
+		case boolInQuotes || intInQuotes:
 			hint = "; write it without quotes"
 		case want == "duration" && n.Kind == Number:
 			hint = fmt.Sprintf("; write it in quotes and with a unit, such as \"%ss\"", text)

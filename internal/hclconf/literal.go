@@ -165,8 +165,9 @@ func validNumber(s string) bool {
 	if _, err := strconv.ParseInt(s, 0, 64); err == nil {
 		return true
 	}
-	if digits := strings.TrimPrefix(s, "-"); len(digits) > 1 && digits[0] == '0' &&
-		digits[1] != '.' && digits[1] != 'e' && digits[1] != 'E' {
+	digits := strings.TrimPrefix(s, "-")
+	leadingZero := len(digits) > 1 && digits[0] == '0'
+	if leadingZero && digits[1] != '.' && digits[1] != 'e' && digits[1] != 'E' {
 		return false // malformed octal or hex, such as 08 or 0x
 	}
 	_, err := strconv.ParseFloat(s, 64)

@@ -138,10 +138,14 @@ func (c *Conn) check() error {
 
 // sameRules reports whether l and o permit the same peers.
 func (l *current) sameRules(o *current) bool {
-	return l == o || (l.min == o.min && slices.Equal(l.suites, o.suites) && l.roots.Equal(o.roots) && (l.cert == nil) == (o.cert == nil) &&
-		l.part.VerifyIncoming == o.part.VerifyIncoming && l.part.VerifyOutgoing == o.part.VerifyOutgoing &&
-		l.part.VerifyServerHostname == o.part.VerifyServerHostname && l.part.UseAutoCert == o.part.UseAutoCert &&
-		l.identity.Rules == o.identity.Rules && slices.Equal(l.curves, o.curves))
+	if l == o {
+		return true
+	}
+	sameCrypto := l.min == o.min && slices.Equal(l.suites, o.suites) && slices.Equal(l.curves, o.curves)
+	sameTrust := l.roots.Equal(o.roots) && (l.cert == nil) == (o.cert == nil) && l.identity.Rules == o.identity.Rules
+	sameChecks := l.part.VerifyIncoming == o.part.VerifyIncoming && l.part.VerifyOutgoing == o.part.VerifyOutgoing &&
+		l.part.VerifyServerHostname == o.part.VerifyServerHostname && l.part.UseAutoCert == o.part.UseAutoCert
+	return sameCrypto && sameTrust && sameChecks
 }
 
 // permit applies the rules of a handshake to an established connection.

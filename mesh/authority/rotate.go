@@ -128,8 +128,11 @@ func (a *Authority) crossSign(ctx context.Context, old *ca.State, next ca.Config
 func crossSigner(old, next ca.Config) ca.Config {
 	a, errOld := old.Settings()
 	b, errNext := next.Settings()
-	if errOld == nil && errNext == nil && old.Provider == ca.Vault && next.Provider == ca.Vault && a.Address == b.Address &&
-		a.RootPKIPath == b.RootPKIPath && cmp.Or(a.RootPKINamespace, a.Namespace) == cmp.Or(b.RootPKINamespace, b.Namespace) {
+	if errOld != nil || errNext != nil || old.Provider != ca.Vault || next.Provider != ca.Vault {
+		return old
+	}
+	sameNamespace := cmp.Or(a.RootPKINamespace, a.Namespace) == cmp.Or(b.RootPKINamespace, b.Namespace)
+	if a.Address == b.Address && a.RootPKIPath == b.RootPKIPath && sameNamespace {
 		return next
 	}
 	return old

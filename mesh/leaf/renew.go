@@ -68,7 +68,9 @@ func (m *Manager) keep(e *entry) {
 		e.due = time.Now().Add(sleep.Backoff(failures, retryMin, longest))
 		// Skip the warning if the service has no leaf yet, because the waiting reader receives the error. Also skip a first
 		// failure, which is normal at startup.
-		if (e.value != nil || e.id.Agent != "") && (failures > 1 || e.denied) && time.Since(warned[fault.Of(err)]) >= quiet {
+		readerIsTold := e.value == nil && e.id.Agent == ""
+		lasting := failures > 1 || e.denied
+		if !readerIsTold && lasting && time.Since(warned[fault.Of(err)]) >= quiet {
 			warned[fault.Of(err)] = time.Now()
 			m.deps.Log.Warn("could not get a new certificate; retrying", zap.String(e.kind(), e.name()),
 				zap.Bool("has_valid_one", m.usable(e.value)), zap.Error(err))

@@ -185,8 +185,9 @@ func (v *VaultSettings) validate() error {
 	v.RootPKIPath, v.IntermediatePKIPath, v.Token = strings.Trim(v.RootPKIPath, "/"),
 		strings.Trim(v.IntermediatePKIPath, "/"), strings.TrimSpace(v.Token)
 	u, err := url.Parse(v.Address)
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
 	switch {
-	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.User != nil:
+	case !isHTTP || u.Host == "" || u.User != nil:
 		return errors.New("provider vault needs an Address such as https://vault.example.com:8200")
 	case v.Token == "":
 		return errors.New("provider vault needs a Token; AuthMethod is not supported")

@@ -54,8 +54,8 @@ func ParseID(uris []*url.URL) (ID, error) {
 	} else if rest, ok := strings.CutPrefix(u.Path, agentPrefix); ok {
 		id.Datacenter, id.Agent, _ = strings.Cut(rest, agentInfix)
 	}
-	if u.Scheme != "spiffe" || u.Host == "" || u.User != nil || u.RawQuery+u.Fragment != "" ||
-		CheckName(id.Datacenter) != nil || CheckName(id.Service+id.Agent) != nil {
+	wellFormed := u.Scheme == "spiffe" && u.Host != "" && u.User == nil && u.RawQuery+u.Fragment == ""
+	if !wellFormed || CheckName(id.Datacenter) != nil || CheckName(id.Service+id.Agent) != nil {
 		return ID{}, fault.Newf(fault.Invalid, "SPIFFE ID is not in the expected format: %.200q", u.String())
 	}
 	return id, nil

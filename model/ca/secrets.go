@@ -16,9 +16,12 @@ const hidden = "hidden"
 // isSecret reports whether a setting must be redacted. It matches loosely, because misspelled
 // keys and other providers' keys are stored too.
 func isSecret(key string, value any) bool {
+	if value == nil || value == "" {
+		return false
+	}
 	named := slices.ContainsFunc([]string{"token", "secret", "password", "authmethod"},
 		func(part string) bool { return strings.Contains(lenient.FoldKey(key), part) })
-	return value != nil && value != "" && (named || lenient.FoldKey(key) == "privatekey" || strings.Contains(fmt.Sprint(value), "PRIVATE KEY"))
+	return named || lenient.FoldKey(key) == "privatekey" || strings.Contains(fmt.Sprint(value), "PRIVATE KEY")
 }
 
 // Shown returns a copy of c with secrets redacted, for use in API responses.

@@ -182,10 +182,11 @@ func (c *chain) resolve(service, subset string) error {
 			subset = r.DefaultSubset
 		}
 		to := r.Redirect
+		local := to != nil && to.Datacenter == "" && to.Peer == ""
 		switch {
 		case to == nil && subset != "" && !r.has(subset):
 			return noSubset(service, subset)
-		case to == nil || to.Datacenter != "" || to.Peer != "" || to.Service == "" || to.Service == service:
+		case !local || to.Service == "" || to.Service == service:
 			return nil
 		case seen[service]:
 			return refuse([]string{service},

@@ -182,7 +182,8 @@ func (d *Check) Numbered() bool {
 	rest, own := strings.CutPrefix(d.ID, "service:"+d.ServiceID)
 	number, several := strings.CutPrefix(rest, ":")
 	_, err := strconv.ParseUint(number, 10, 32)
-	return own && d.ServiceID != "" && (rest == "" || (several && err == nil))
+	validSuffix := rest == "" || (several && err == nil)
+	return own && d.ServiceID != "" && validSuffix
 }
 
 // OwnChecks returns the service's checks with ID, name, service and token set.

@@ -102,7 +102,13 @@ func (t Type) wellFormed(d Data) bool {
 	_, known := dns.TypeToRR[uint16(t)]
 	_, raw := rr.(*dns.RFC3597)
 	again, err := DataOf(rr)
-	return err == nil && bytes.Equal(again, d) && (!known || (!raw && len(d) > 0)) && len(d) > t.nameAt()
+	if err != nil || !bytes.Equal(again, d) {
+		return false
+	}
+	if known && (raw || len(d) == 0) {
+		return false
+	}
+	return len(d) > t.nameAt()
 }
 
 // MaxChain is the maximum number of CNAME records that are chased for one answer.

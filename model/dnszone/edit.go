@@ -197,7 +197,8 @@ func (e *Editor) Finish(at Stamp) (*Patch, *Zone, error) {
 		}
 		p.Sets = e.appendChanges(p.Sets, name, head.ModifyIndex)
 	}
-	if e.base != nil && !e.touched && len(p.Sets) == 0 && settings.Same(e.base.Settings) && !Later(given, head.Serial) {
+	unchanged := e.base != nil && !e.touched && len(p.Sets) == 0 && settings.Same(e.base.Settings)
+	if unchanged && !Later(given, head.Serial) {
 		return nil, e.base, nil
 	}
 	head.Serial, head.Changed = nextSerial(head.Serial, at.Now, given, e.least), at.Now.Unix()

@@ -10,7 +10,10 @@ import (
 
 // UnpackNotify unpacks a NOTIFY message (RFC 1996) into m, and returns the name of its zone. It reports false for any other message.
 func UnpackNotify(m *dns.Msg, wire []byte) (zone string, ok bool) {
-	if len(wire) > dns.MaxMsgSize || m.Unpack(wire) != nil || m.Response || m.Opcode != dns.OpcodeNotify || len(m.Question) != 1 {
+	if len(wire) > dns.MaxMsgSize || m.Unpack(wire) != nil {
+		return "", false
+	}
+	if m.Response || m.Opcode != dns.OpcodeNotify || len(m.Question) != 1 {
 		return "", false
 	}
 	q := m.Question[0]

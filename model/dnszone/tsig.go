@@ -58,8 +58,9 @@ func (k *TSIGKey) Extends(o *TSIGKey) bool {
 		return true
 	}
 	names := slices.DeleteFunc(slices.Clone(k.Names), func(name string) bool { return !o.within(name) })
-	return len(k.Zones()) > len(o.Zones()) && !slices.ContainsFunc(o.Zones(), func(zone string) bool { return !k.BelongsTo(zone) }) &&
-		sameItems(names, o.Names) && sameItems(k.Types, o.Types) && k.Transfer == o.Transfer
+	keepsZones := !slices.ContainsFunc(o.Zones(), func(zone string) bool { return !k.BelongsTo(zone) })
+	sameRights := sameItems(names, o.Names) && sameItems(k.Types, o.Types) && k.Transfer == o.Transfer
+	return len(k.Zones()) > len(o.Zones()) && keepsZones && sameRights
 }
 
 func sameItems[T cmp.Ordered](a, b []T) bool {

@@ -83,7 +83,13 @@ func (t Type) Single() bool { return t == CNAME || t == SOA || t == DNAME || t =
 
 // Excludes reports whether t and o are different types that cannot coexist at one name.
 func (t Type) Excludes(o Type) bool {
-	return t != o && (t == CNAME || o == CNAME || (t == ALIAS && o.ByAlias()) || (o == ALIAS && t.ByAlias()))
+	switch {
+	case t == o:
+		return false
+	case t == CNAME || o == CNAME:
+		return true
+	}
+	return (t == ALIAS && o.ByAlias()) || (o == ALIAS && t.ByAlias())
 }
 
 // nameAt returns the offset of the target name in the data of a record, or -1. The name is the last field of the data.

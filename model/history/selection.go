@@ -114,7 +114,8 @@ func follow(sets map[dnszone.Key]*NetSet, r *Revision, selected bool) {
 
 // sameWritten is like Set.Same, but treats a generated set as absent.
 func sameWritten(a, b *dnszone.Set) bool {
-	return a.Same(b) || ((a == nil || a.Generated) && (b == nil || b.Generated))
+	absent := func(s *dnszone.Set) bool { return s == nil || s.Generated }
+	return a.Same(b) || (absent(a) && absent(b))
 }
 
 // ZoneUndo describes the effect of undoing a Selection.

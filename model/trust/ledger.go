@@ -61,9 +61,13 @@ func (l *Ledger) Machine(id string) *Machine { return cmp.Or(l.Servers[id], l.Cl
 
 // IsRevoked reports whether the machine or its site is revoked, or whether a rebuild has replaced it. m may come from a certificate.
 func (l *Ledger) IsRevoked(m *Machine) bool {
-	_, site := l.RevokedSites[m.Site.ID]
-	record := l.Machine(m.ID())
-	return site || (record != nil && !record.Revoked.IsZero()) || (m.Server && l.isFormer(m))
+	if _, revoked := l.RevokedSites[m.Site.ID]; revoked {
+		return true
+	}
+	if record := l.Machine(m.ID()); record != nil && !record.Revoked.IsZero() {
+		return true
+	}
+	return m.Server && l.isFormer(m)
 }
 
 // Revoked returns the records for which IsRevoked is true.

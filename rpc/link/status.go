@@ -139,7 +139,10 @@ func (s *Links) Status(problem func(*Link) string) []condition.Link {
 	}
 	want := s.wanted()
 	for addr, t := range s.targets {
-		if _, wanted := want[addr]; wanted && t.problem != "" && !listed[addr] && !s.leads(addr) && !s.isFormerAddress(addr) {
+		if _, wanted := want[addr]; !wanted || t.problem == "" || listed[addr] {
+			continue
+		}
+		if !s.leads(addr) && !s.isFormerAddress(addr) {
 			out = append(out, condition.Link{Address: addr, Datacenter: t.peer.Datacenter, Server: t.peer.Name, Problem: t.problem})
 		}
 	}

@@ -156,7 +156,9 @@ func (p *path) doubt() {
 func (d *Dialer) examine(p *path) {
 	p.conns = slices.DeleteFunc(p.conns, func(c conn) bool {
 		open, repeating := d.sockets.examine(c.Conn)
-		if repeating || (!open && !c.brief) || (open && c.brief && time.Since(c.made) >= pause/2) {
+		closedEarly := !open && !c.brief
+		overdue := open && c.brief && time.Since(c.made) >= pause/2
+		if repeating || closedEarly || overdue {
 			p.doubt()
 		}
 		p.used = time.Now()

@@ -170,7 +170,8 @@ func (c *sharedConn) turn(s *serverSession, r *round) (more, confirmed bool) {
 // mayJoin reports whether e is a heartbeat that an opBeat can replace.
 func (s *serverSession) mayJoin(e *view.Event) bool {
 	p := e.Position
-	return e.Heartbeat && e.LeaderAge <= maxSharedAge && p.Cluster != "" && p.Cluster == s.last.Cluster && p.Epoch == s.last.Epoch
+	sameEpoch := p.Cluster != "" && p.Cluster == s.last.Cluster && p.Epoch == s.last.Epoch
+	return e.Heartbeat && e.LeaderAge <= maxSharedAge && sameEpoch
 }
 
 func (s *serverSession) join(p view.Position, r *round) {

@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -103,8 +104,8 @@ func (v ChangeAuthorizer) needService(node string, svc *catalog.Service) error {
 // needCheck requires write access to the check's service, or to the node for a node-level check.
 // The last argument is the service registered together with the check, if any.
 func (v ChangeAuthorizer) needCheck(node string, c *catalog.Check, with *catalog.Service) error {
-	if c.ServiceID != "" && with != nil &&
-		(catalog.EqualFold(with.ID, c.ServiceID) || (with.ID == "" && catalog.EqualFold(with.Name, c.ServiceID))) {
+	ofNewService := with != nil && catalog.EqualFold(cmp.Or(with.ID, with.Name), c.ServiceID)
+	if c.ServiceID != "" && ofNewService {
 		if err := v.Need(acl.Service, with.Name, acl.Write); err != nil {
 			return err
 		}

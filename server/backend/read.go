@@ -48,8 +48,7 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 	if s.Store.AwaitsData() {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
-	anyServer := opts.Cached || s.Followed != nil || (opts.Consistency == rpc.Stale &&
-		(opts.MaxStale == 0 || s.Store.Age() <= opts.MaxStale))
+	anyServer := opts.Cached || s.Followed != nil || s.mayReadStale(opts)
 	confirmed := anyServer
 	if !anyServer && (opts.Consistency == rpc.Consistent || !s.Store.HasLease()) {
 		if err := s.VerifyLeader(ctx); err != nil {
@@ -92,8 +91,7 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 		meta.Index = max(index, restored, 1)
 		// Answer a secondary datacenter at once if its index is meaningless here: the index comes from another cluster, or this
 		// cluster's disks were rolled back to an earlier state.
-		setBack := opts.DataID != "" && !anyServer && (opts.MinIndex > max(s.Store.Index(), meta.Index) ||
-			(opts.IndexOf != "" && opts.IndexOf != s.Store.State().Cluster().ID))
+		setBack := opts.DataID != "" && !anyServer && s.isForeignIndex(opts, meta.Index)
 		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy || setBack {
 			break
 		}
@@ -121,6 +119,19 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 		meta.KnownLeader = meta.LastContact == 0
 	}
 	return nil
+}
+
+// mayReadStale reports whether opts allows a stale read, and this server's state is recent enough for it.
+func (s *Backend) mayReadStale(opts *rpc.ReadOptions) bool {
+	return opts.Consistency == rpc.Stale && (opts.MaxStale == 0 || s.Store.Age() <= opts.MaxStale)
+}
+
+// isForeignIndex reports whether opts.MinIndex is ahead of both the store and the result's index, or comes from another cluster.
+func (s *Backend) isForeignIndex(opts *rpc.ReadOptions, index uint64) bool {
+	if opts.MinIndex > max(s.Store.Index(), index) {
+		return true
+	}
+	return opts.IndexOf != "" && opts.IndexOf != s.Store.State().Cluster().ID
 }
 
 func (s *Backend) maxWait(opts *rpc.ReadOptions) time.Duration {

@@ -180,7 +180,9 @@ func (e *entry) refusal() error {
 // failed or hung.
 func (e *entry) overrule(passed *attempt, now time.Time) {
 	for _, a := range e.attempts[:slices.Index(e.attempts, passed)] {
-		if (a.result == nil && a.checker.present(now) && now.Sub(passed.began) < slow/2) || (a.result != nil && a.result.Status != "") {
+		hung := a.result == nil && a.checker.present(now) && now.Sub(passed.began) < slow/2
+		failed := a.result != nil && a.result.Status != ""
+		if hung || failed {
 			a.checker.overruled = [3]time.Time{a.checker.overruled[1], a.checker.overruled[2], now}
 		}
 	}

@@ -86,7 +86,8 @@ func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 	entries := s.Store.State().ConfigEntries().Set()
 	vanishes := func(e catalog.DrainEffect) bool {
 		p, resolver := configentry.PolicyOf(entries.Get, e.Service), entries.Get(configentry.KindServiceResolver, e.Service)
-		return e.Keeps == 0 && p != nil && p.DefaultFailover && !p.Own && !p.Everywhere && (resolver == nil || !resolver.AffectsDNS())
+		onlyDefault := p != nil && p.DefaultFailover && !p.Own && !p.Everywhere
+		return e.Keeps == 0 && onlyDefault && (resolver == nil || !resolver.AffectsDNS())
 	}
 	switch {
 	case !slices.ContainsFunc(effects, vanishes):

@@ -63,7 +63,9 @@ func (s *Ops) list(ctx context.Context, in *rpc.RevisionListRequest) (*rpc.Revis
 func selected(all []*history.Revision, v *authz.Filter, in *rpc.RevisionListRequest, warnings *warning.List) (list []*history.Revision) {
 	search, automatic := strings.ToLower(in.Search), 0
 	for _, r := range slices.Backward(all) {
-		if (in.Since > 0 && age(r) > in.Since) || (in.Kind != "" && r.Kind != in.Kind) || !visible(v, r) || !r.Mentions(search) {
+		tooOld := in.Since > 0 && age(r) > in.Since
+		otherKind := in.Kind != "" && r.Kind != in.Kind
+		if tooOld || otherKind || !visible(v, r) || !r.Mentions(search) {
 			continue
 		}
 		if in.Kind == "" && r.Automatic() {

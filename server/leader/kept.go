@@ -159,7 +159,8 @@ func (r *Reconciler) checkKept(ctx context.Context, m Member) {
 		return
 	}
 	node, check, err := r.lookup(ctx, m.Name)
-	if err == nil && node != nil && node.ID == m.ID && (check == nil || check.Status != catalog.Critical) {
+	registered := err == nil && node != nil && node.ID == m.ID
+	if registered && (check == nil || check.Status != catalog.Critical) {
 		r.Log.Info("member no longer answers at any server, marking health critical", zap.String("member", m.Name))
 		err = r.critical(ctx, m.node())
 	}

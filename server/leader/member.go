@@ -174,8 +174,11 @@ func (r *Reconciler) isHeldByOther(m Member, node *catalog.Node, check *catalog.
 // unique in the pool, so that member must be gone; see also isHeldByOther.
 func (r *Reconciler) removeNamesake(ctx context.Context, m Member) error {
 	node, check, err := r.lookup(ctx, m.Name)
-	if err != nil || node == nil || check == nil || node.ID == "" || node.ID == m.ID {
+	if err != nil {
 		return err
+	}
+	if node == nil || check == nil || node.ID == "" || node.ID == m.ID {
+		return nil
 	}
 	r.Log.Info("deregistering member", zap.String("member", m.Name), zap.String("reason", "another node ID has its name now"),
 		zap.String("was", node.ID), zap.String("is", m.ID))

@@ -228,7 +228,8 @@ func (p *pings) ask(ctx context.Context, server string, caller rpc.Caller, nodes
 		if w == nil || w.ID != nodes[a.Node].ID || at.Before(w.since) || !at.After(w.heard) {
 			continue
 		}
-		if w.pass > 0 && !w.kept && (!w.answers() || (a.Synced && !w.synced)) {
+		improved := !w.answers() || (a.Synced && !w.synced)
+		if w.pass > 0 && !w.kept && improved {
 			notify.Signal(p.news)
 		}
 		w.heard, w.by, w.synced = at, server, a.Synced

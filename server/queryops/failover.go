@@ -112,7 +112,9 @@ func (s *Ops) targetAt(ctx context.Context, dc string, q *query.Query, in *rpc.Q
 		return s.targetByCall(ctx, dc, q, in, st)
 	}
 	whole := s.viewSuffices(ctx, dc, in.Token)
-	if (st.Stale && (st.Lost || err == nil)) || (whole && in.Brief && !q.Service.Connect && !in.Connect) {
+	noContact := st.Stale && (st.Lost || err == nil)
+	plain := in.Brief && !q.Service.Connect && !in.Connect
+	if noContact || (whole && plain) {
 		return s.targetInView(ctx, dc, q, in, whole)
 	}
 	var remembered steer.Target

@@ -237,8 +237,9 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 		out.Filtered = v.Removed && !v.HidesRemovals() && in.Token != ""
 		return index, nil
 	})
-	missed := (q == nil && fault.Of(err) == fault.NotFound && s.Lags()) || (fault.Of(err) == fault.Denied && s.MayHaveMissed(as.Token))
-	if in.Brief && missed {
+	missedQuery := q == nil && fault.Of(err) == fault.NotFound && s.Lags()
+	missedToken := fault.Of(err) == fault.Denied && s.MayHaveMissed(as.Token)
+	if in.Brief && (missedQuery || missedToken) {
 		// This server lags, so it may not have applied the query or its token yet (rules R1 and G2 in test/judge).
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}

@@ -264,7 +264,8 @@ func (s *Saved) KeepPolicies() {
 func (s *Saved) queue(k key, e *entry, scrub bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state != 1 || (s.leaving && e == nil && !scrub && k.subject.Kind == view.KindPolicy) {
+	dropsPolicy := e == nil && !scrub && k.subject.Kind == view.KindPolicy
+	if s.state != 1 || (s.leaving && dropsPolicy) {
 		return
 	}
 	if e != nil {

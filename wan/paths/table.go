@@ -111,8 +111,10 @@ func (p *Paths) hops(to netip.AddrPort) (ways []hop, plain bool) {
 			return []hop{{link: l}}, false
 		}
 	}
-	switch own := m != nil && m.datacenter == p.cfg.Datacenter && !m.duplicate; {
-	case !placeholder && !p.inBranch() && (m == nil || own || !p.deps.Links.Dials()):
+	own := m != nil && m.datacenter == p.cfg.Datacenter && !m.duplicate
+	needsNoLink := m == nil || own || !p.deps.Links.Dials()
+	switch {
+	case !placeholder && !p.inBranch() && needsNoLink:
 		return nil, true
 	case own && m.port != "", m != nil && p.mayDial(m):
 		return []hop{m.hop()}, false

@@ -80,7 +80,10 @@ func same[T any](a, b *T) bool { return reflect.DeepEqual(a, b) }
 
 // sameLink compares links by ID, or by name if one of them has no ID.
 func sameLink(a, b *api.ACLLink) bool {
-	return (a.ID != "" && a.ID == b.ID) || ((a.ID == "" || b.ID == "") && a.Name != "" && a.Name == b.Name)
+	if a.ID != "" && b.ID != "" {
+		return a.ID == b.ID
+	}
+	return a.Name != "" && a.Name == b.Name
 }
 
 // replaceGrants overwrites t's policies, roles and identities with those of the second token.

@@ -264,7 +264,10 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 		if back.Path == condition.PathNone { // gossip probes may pass a firewall that blocks TCP connections
 			return false
 		}
-		return measured || relayedBack || (relayed && (unasked != nil || back.State.Current()))
+		if measured || relayedBack {
+			return true
+		}
+		return relayed && (unasked != nil || back.State.Current())
 	})
 	switch {
 	case err != nil:

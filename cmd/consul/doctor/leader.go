@@ -128,8 +128,11 @@ func (p *checker) alone() bool {
 // found a fault.
 func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool {
 	targets = slices.DeleteFunc(targets, func(a netip.AddrPort) bool {
-		return int(a.Port()) == p.Ports.SerfLAN && (a.Addr() == p.Addresses.AdvertiseLAN ||
-			a.Addr() == p.Addresses.Bind || (p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String())))
+		if int(a.Port()) != p.Ports.SerfLAN {
+			return false
+		}
+		configured := a.Addr() == p.Addresses.AdvertiseLAN || a.Addr() == p.Addresses.Bind
+		return configured || (p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String()))
 	})
 	if len(targets) == 0 || !p.alone() || len(p.lostAddresses()) > 0 || p.hasWrongClock() {
 		return false

@@ -69,7 +69,8 @@ func (q *Query) Check() error {
 			return fmt.Errorf("Invalid parameters: a watch of type %s has no parameter %s", q.Type, f.name)
 		}
 	}
-	if q.Filter != "" && (q.Type == "key" || q.Type == "keyprefix" || q.Type == "event" || q.Certificates()) {
+	unfiltered := q.Type == "key" || q.Type == "keyprefix" || q.Type == "event" || q.Certificates()
+	if q.Filter != "" && unfiltered {
 		return fmt.Errorf("Invalid parameters: a watch of type %s takes no filter", q.Type)
 	}
 	return nil

@@ -153,11 +153,15 @@ func tagFilter(all []*Item, tag string) func(*Item) bool {
 }
 
 func (it *Item) matches(search string) bool {
-	return contains(search, it.Name, it.Address) || contains(search, it.Tags...) ||
-		(len(search) >= minIDSearch && contains(search, it.ID)) ||
-		slices.ContainsFunc(it.instances, func(i *catalog.Instance) bool {
-			return strings.HasPrefix(cmp.Or(i.Service.Address, i.Node.Address), search)
-		})
+	if contains(search, it.Name, it.Address) || contains(search, it.Tags...) {
+		return true
+	}
+	if len(search) >= minIDSearch && contains(search, it.ID) {
+		return true
+	}
+	return slices.ContainsFunc(it.instances, func(i *catalog.Instance) bool {
+		return strings.HasPrefix(cmp.Or(i.Service.Address, i.Node.Address), search)
+	})
 }
 
 // minIDSearch is the minimum length of a search term that is matched against IDs. A shorter term

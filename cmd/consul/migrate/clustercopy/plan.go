@@ -124,7 +124,10 @@ type Change struct {
 
 // writes reports whether Apply performs c.
 func (c *Change) writes(prune bool) bool {
-	return c.Action == Create || c.Action == Update || c.Action == Remove || (c.Action == Extra && prune)
+	if c.Action == Extra {
+		return prune
+	}
+	return c.Action == Create || c.Action == Update || c.Action == Remove
 }
 
 // sentences joins the non-empty texts with semicolons.
@@ -208,7 +211,8 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 	}
 	complete := !p.Partial && !source.absent && len(source.failures) == 0
 	for _, e := range slices.Backward(dest.entries) {
-		if rest[e.key] != nil && complete && e.skip == "" && e.locked == "" && e.err == nil {
+		removable := e.skip == "" && e.locked == "" && e.err == nil
+		if rest[e.key] != nil && complete && removable {
 			p.Changes = append(p.Changes, &Change{Action: Extra, Name: e.name, to: e})
 		}
 	}

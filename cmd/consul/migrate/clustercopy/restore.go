@@ -182,8 +182,9 @@ func (r *Restore) compareEntries(ctx context.Context, k Kind) (*Plan, error) {
 			c.Detail = holders(k.Name, c.to, slices.Concat(r.Present.entries["roles"], r.Present.entries["tokens"]))
 		}
 	}
-	if r.Old && r.Prune && p.Count(Create) > 0 && p.Count(Extra) > 0 &&
-		slices.Contains([]string{"policies", "roles", "binding-rules", "queries"}, k.Name) {
+	needsIDs := slices.Contains([]string{"policies", "roles", "binding-rules", "queries"}, k.Name)
+	replaces := r.Prune && p.Count(Create) > 0 && p.Count(Extra) > 0
+	if r.Old && replaces && needsIDs {
 		return nil, fmt.Errorf("-prune would delete %s, but release 0.2.0 cannot create the archived ones under their IDs: upgrade "+
 			"this agent and all servers first", k.Name)
 	}
