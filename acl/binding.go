@@ -8,9 +8,9 @@ import (
 	"consul.internal/internal/filter"
 )
 
-// Proven is a client identity that an auth method has verified: either the mapped claims of a
+// VerifiedIdentity is a client identity that an auth method has verified: either the mapped claims of a
 // JWT or a Kubernetes service account.
-type Proven struct {
+type VerifiedIdentity struct {
 	Value map[string]string
 	List  map[string][]string
 	// AbsentValues and AbsentLists list the mapped claims that the JWT lacks. Absent claims are not in Value or List. Comparisons
@@ -47,7 +47,7 @@ type (
 )
 
 // selector compiles a binding rule's selector and returns a function that evaluates it against p.
-func (p *Proven) selector(text string) (match func() (bool, error), err error) {
+func (p *VerifiedIdentity) selector(text string) (match func() (bool, error), err error) {
 	if p.ServiceAccount != nil {
 		f, err := filter.New[account](text)
 		return func() (bool, error) { return f.Match(account{p.ServiceAccount}) }, err
@@ -61,7 +61,7 @@ func (p *Proven) selector(text string) (match func() (bool, error), err error) {
 
 // redirectAbsent maps the selector path of a claim that the JWT lacks to the empty field NoValue or NoList. Without the mapping,
 // value.x != "" would match a JWT without x, because a missing map key differs from every string.
-func (p *Proven) redirectAbsent(path []string) []string {
+func (p *VerifiedIdentity) redirectAbsent(path []string) []string {
 	switch {
 	case len(path) != 2:
 	case path[0] == "value" && slices.Contains(p.AbsentValues, path[1]):
@@ -73,7 +73,7 @@ func (p *Proven) redirectAbsent(path []string) []string {
 }
 
 // variable returns the value of a binding rule variable, such as value.NAME.
-func (p *Proven) variable(name string) (v string, known bool) {
+func (p *VerifiedIdentity) variable(name string) (v string, known bool) {
 	if a := p.ServiceAccount; a != nil {
 		v, known = map[string]string{
 			"serviceaccount.namespace": a.Namespace, "serviceaccount.name": a.Name, "serviceaccount.uid": a.UID,
@@ -93,7 +93,7 @@ const maxBindName = 1024
 
 // Validate checks the rule against sample, an identity with every field that the rule's auth
 // method can provide.
-func (b *BindingRule) Validate(sample *Proven) error {
+func (b *BindingRule) Validate(sample *VerifiedIdentity) error {
 	if err := b.names(sample); err != nil {
 		return fmt.Errorf("Invalid Binding Rule: invalid BindName or BindVars: %w", err)
 	}
@@ -103,7 +103,7 @@ func (b *BindingRule) Validate(sample *Proven) error {
 	return nil
 }
 
-func (b *BindingRule) names(sample *Proven) error {
+func (b *BindingRule) names(sample *VerifiedIdentity) error {
 	if b.BindName == "" {
 		return fmt.Errorf("BindName cannot be empty: give the name of the service, node, role or policy that the binding rule grants")
 	}
@@ -131,7 +131,7 @@ func (b *BindingRule) names(sample *Proven) error {
 	return err
 }
 
-func (b *BindingRule) vars(p *Proven) (*TemplateVariables, error) {
+func (b *BindingRule) vars(p *VerifiedIdentity) (*TemplateVariables, error) {
 	if b.BindVars == nil || b.BindVars.Name == "" {
 		return nil, nil
 	}
@@ -141,7 +141,7 @@ func (b *BindingRule) vars(p *Proven) (*TemplateVariables, error) {
 
 // Bind adds the rule's grants to t if the rule's selector matches p. Policies and roles are
 // added by name; the caller looks up their IDs.
-func (b *BindingRule) Bind(t *Token, p *Proven, datacenter string) error {
+func (b *BindingRule) Bind(t *Token, p *VerifiedIdentity, datacenter string) error {
 	match, err := p.selector(b.Selector)
 	if err != nil {
 		return fmt.Errorf("binding rule %s: Selector is invalid: %w", b.ID, err)
@@ -159,7 +159,7 @@ func (b *BindingRule) Bind(t *Token, p *Proven, datacenter string) error {
 	return nil
 }
 
-func (b *BindingRule) grant(t *Token, name string, p *Proven, datacenter string) error {
+func (b *BindingRule) grant(t *Token, name string, p *VerifiedIdentity, datacenter string) error {
 	switch b.BindType {
 	case BindService:
 		s := ServiceIdentity{ServiceName: name}
@@ -203,7 +203,7 @@ func (b *BindingRule) grant(t *Token, name string, p *Proven, datacenter string)
 
 // interpolate expands variables such as ${value.NAME} and ${serviceaccount.name} in text.
 // The escape sequence "$${" yields a literal "${".
-func interpolate(text string, p *Proven) (string, error) {
+func interpolate(text string, p *VerifiedIdentity) (string, error) {
 	if len(text) > maxBindName {
 		return "", fmt.Errorf("BindName or BindVars.Name is longer than %d bytes in the binding rule: shorten it", maxBindName)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRulesAreJudged(t *testing.T) {
-	sample := &Proven{Value: map[string]string{"role": "a", "team": "a"}}
+	sample := &VerifiedIdentity{Value: map[string]string{"role": "a", "team": "a"}}
 	for _, tt := range []struct {
 		rule  BindingRule
 		wrong string // part of the error; "" if the rule is valid
@@ -44,7 +44,7 @@ func TestRulesAreJudged(t *testing.T) {
 // TestRulesOfServiceAccounts checks that a binding rule can use only the variables of
 // its auth method.
 func TestRulesOfServiceAccounts(t *testing.T) {
-	web := &Proven{ServiceAccount: &ServiceAccount{Namespace: "prod", Name: "web", UID: "u-1"}}
+	web := &VerifiedIdentity{ServiceAccount: &ServiceAccount{Namespace: "prod", Name: "web", UID: "u-1"}}
 	for _, tt := range []struct {
 		name, selector, want string // want is "" if the rule does not match
 		wrong                string
@@ -75,7 +75,7 @@ func TestRulesOfServiceAccounts(t *testing.T) {
 			t.Errorf("%+v grants %q, want %q", rule, name, tt.want)
 		}
 	}
-	claims := &Proven{Value: map[string]string{"name": "a"}}
+	claims := &VerifiedIdentity{Value: map[string]string{"name": "a"}}
 	for _, rule := range []BindingRule{{BindName: "${serviceaccount.name}"}, {BindName: "x", Selector: "serviceaccount.name == web"}} {
 		rule.BindType = BindService
 		if rule.Validate(claims) == nil {
@@ -92,7 +92,7 @@ func servicesOf(all []ServiceIdentity) (out []string) {
 }
 
 func TestBind(t *testing.T) {
-	p := &Proven{Value: map[string]string{"role": "web", "team": "", "odd": "A b"}, List: map[string][]string{"groups": {"admin", "dev"}, "none": nil}}
+	p := &VerifiedIdentity{Value: map[string]string{"role": "web", "team": "", "odd": "A b"}, List: map[string][]string{"groups": {"admin", "dev"}, "none": nil}}
 	for _, tt := range []struct {
 		rule  BindingRule
 		want  Token

@@ -14,8 +14,8 @@ type Principal struct {
 	Ends     *time.Time // when the token expires; nil means never
 	Rules    string     // fingerprint of the rules; "" if ACLs are disabled
 
-	resolved *Resolved // the servers' reply; nil if the down policy produced this principal
-	dryRun   *dryRun   // nil except in a principal that DryRun returned
+	resolved *Resolution // the servers' reply; nil if the down policy produced this principal
+	dryRun   *dryRun     // nil except in a principal that DryRun returned
 }
 
 // Policies returns the policies that a Resolver fetched for b, or nil if the down policy produced b.

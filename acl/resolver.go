@@ -33,8 +33,8 @@ const (
 	DownAsync  = "async-cache"  // like DownExtend, but also refreshes expired results in the background
 )
 
-// Resolved is the result of looking up a token secret on the servers.
-type Resolved struct {
+// Resolution is the result of looking up a token secret on the servers.
+type Resolution struct {
 	Accessor string
 	Ends     *time.Time
 	Policies []*Policy
@@ -50,7 +50,7 @@ type ResolverConfig struct {
 
 // Ask fetches a token's policies from the servers. An error of kind Denied or NotFound means
 // that the secret is unknown; any other error means that no server could be reached.
-type Ask func(ctx context.Context, secret string) (*Resolved, error)
+type Ask func(ctx context.Context, secret string) (*Resolution, error)
 
 // Resolver maps token secrets to principals and caches the results. It is safe for concurrent use.
 type Resolver struct {
@@ -189,7 +189,7 @@ func (r *Resolver) Expire(secret string) {
 
 // Resolved returns the servers' last reply for secret, for callers that evaluate the policies
 // themselves. It returns an error if no such reply is available.
-func (r *Resolver) Resolved(ctx context.Context, secret string) (*Resolved, error) {
+func (r *Resolver) Resolved(ctx context.Context, secret string) (*Resolution, error) {
 	b, err := r.Principal(ctx, secret)
 	if err != nil {
 		return nil, err
@@ -232,7 +232,7 @@ func (r *Resolver) ask(secret string) *lookup {
 }
 
 // finish caches the result of a lookup. If no server could be reached, the down policy applies.
-func (r *Resolver) finish(secret string, f *lookup, said *Resolved, err error) {
+func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error) {
 	var fresh *Principal
 	if err == nil {
 		fresh, err = r.newPrincipal(said)
@@ -265,7 +265,7 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolved, err error) {
 	}
 }
 
-func (r *Resolver) newPrincipal(said *Resolved) (*Principal, error) {
+func (r *Resolver) newPrincipal(said *Resolution) (*Principal, error) {
 	g := Grants{Policies: said.Policies}
 	a, err := g.Authorizer(r.cfg.Datacenter, r.cfg.Options)
 	if err != nil {

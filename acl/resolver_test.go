@@ -23,7 +23,7 @@ type servers struct {
 	ends  map[string]time.Time // expiry of tokens
 }
 
-func (s *servers) ask(ctx context.Context, secret string) (*Resolved, error) {
+func (s *servers) ask(ctx context.Context, secret string) (*Resolution, error) {
 	s.mu.Lock()
 	s.asked++
 	slow, err := s.slow, s.err
@@ -41,7 +41,7 @@ func (s *servers) ask(ctx context.Context, secret string) (*Resolved, error) {
 	case !ok:
 		return nil, fault.Newf(fault.NotFound, "ACL not found")
 	}
-	out := &Resolved{Accessor: "of-" + secret, Policies: []*Policy{{ID: "p", Name: "p", Rules: rules}}}
+	out := &Resolution{Accessor: "of-" + secret, Policies: []*Policy{{ID: "p", Name: "p", Rules: rules}}}
 	if ending {
 		out.Ends = &end
 	}

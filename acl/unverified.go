@@ -14,7 +14,7 @@ const byDenial = "nothing"
 func Assumed(rules string) bool { return rules == byDefault || rules == byDenial }
 
 // Cached returns the servers' last reply for a secret, or nil. It never contacts a server.
-func (r *Resolver) Cached(secret string) *Resolved {
+func (r *Resolver) Cached(secret string) *Resolution {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if t := r.tokens[cmp.Or(secret, AnonymousSecret)]; t != nil {

@@ -20,49 +20,49 @@ type aliasReader struct {
 
 // read returns the checks that an alias check depends on. It reads them from memory if they
 // belong to this node, and from the servers otherwise.
-func (f *aliasReader) read(ctx context.Context, id string, d *definition.Check, last uint64) (checks.Aliased, error) {
+func (f *aliasReader) read(ctx context.Context, id string, d *definition.Check, last uint64) (checks.AliasState, error) {
 	if d.AliasNode == "" || strings.EqualFold(d.AliasNode, f.node) {
 		return f.readLocal(ctx, id, d.AliasService, last)
 	}
 	return f.readRemote(ctx, d, last)
 }
 
-func (f *aliasReader) readLocal(ctx context.Context, id, service string, last uint64) (checks.Aliased, error) {
+func (f *aliasReader) readLocal(ctx context.Context, id, service string, last uint64) (checks.AliasState, error) {
 	for {
 		version, bell := f.state.watch()
 		if last == 0 || version > last {
 			found, exists := f.state.aliased(id, service)
-			return checks.Aliased{Checks: found, Found: exists, Index: version}, nil
+			return checks.AliasState{Checks: found, Found: exists, Index: version}, nil
 		}
 		select {
 		case <-bell:
 		case <-ctx.Done():
-			return checks.Aliased{}, ctx.Err()
+			return checks.AliasState{}, ctx.Err()
 		}
 	}
 }
 
-func (f *aliasReader) readRemote(ctx context.Context, d *definition.Check, last uint64) (checks.Aliased, error) {
+func (f *aliasReader) readRemote(ctx context.Context, d *definition.Check, last uint64) (checks.AliasState, error) {
 	// A stale read, so that alias checks work without a leader.
 	req := rpc.NodeRequest{Node: d.AliasNode, ReadOptions: rpc.ReadOptions{Target: f.target(d.Token), Consistency: rpc.Stale}}
 	if last != 0 {
 		if err := f.await(ctx, req, last); err != nil {
-			return checks.Aliased{}, err
+			return checks.AliasState{}, err
 		}
 	}
 	health, err := rpc.Call(ctx, f.caller, rpc.HealthNode, &req)
 	if err != nil {
-		return checks.Aliased{}, err
+		return checks.AliasState{}, err
 	}
 	node, err := rpc.Call(ctx, f.caller, rpc.CatalogNode, &req)
 	if err != nil {
-		return checks.Aliased{}, err
+		return checks.AliasState{}, err
 	}
 	index := max(health.Index, node.Index, 1)
 	if index < last {
 		index = 0 // a snapshot was restored: report the current state immediately
 	}
-	out := checks.Aliased{Found: node.Node != nil && d.AliasService == "", Index: index}
+	out := checks.AliasState{Found: node.Node != nil && d.AliasService == "", Index: index}
 	for _, svc := range node.Services {
 		out.Found = out.Found || svc.ID == d.AliasService
 	}

@@ -108,9 +108,9 @@ type nobody struct{}
 func (nobody) UpdateCheck(string, catalog.Status, string) {}
 
 func fuzzRunner(f *testing.F) *checks.Runner {
-	read := func(ctx context.Context, _ string, _ *definition.Check, _ uint64) (checks.Aliased, error) {
+	read := func(ctx context.Context, _ string, _ *definition.Check, _ uint64) (checks.AliasState, error) {
 		<-ctx.Done()
-		return checks.Aliased{}, ctx.Err()
+		return checks.AliasState{}, ctx.Err()
 	}
 	// The first run is due at the end of the interval, after the check was removed.
 	r, err := checks.New(checks.Config{}, checks.Deps{

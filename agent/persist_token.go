@@ -6,16 +6,16 @@ import (
 	"slices"
 )
 
-// Persisted holds the services and checks that were registered through the HTTP API, keyed by their paths in the data directory.
+// SavedDefinitions holds the services and checks that were registered through the HTTP API, keyed by their paths in the data directory.
 // "consul init" uses it to give them a token when it turns ACLs on.
-type Persisted struct {
+type SavedDefinitions struct {
 	services map[string]savedService
 	checks   map[string]savedCheck
 }
 
 // ReadPersisted reads a data directory. It skips damaged files, which the agent reports at startup.
-func ReadPersisted(dataDir fs.FS) Persisted {
-	return Persisted{readAllSaved[savedService](dataDir, servicesDir), readAllSaved[savedCheck](dataDir, "checks")}
+func ReadPersisted(dataDir fs.FS) SavedDefinitions {
+	return SavedDefinitions{readAllSaved[savedService](dataDir, servicesDir), readAllSaved[savedCheck](dataDir, "checks")}
 }
 
 func readAllSaved[T savedService | savedCheck](dataDir fs.FS, sub string) map[string]T {
@@ -35,7 +35,7 @@ func readAllSaved[T savedService | savedCheck](dataDir fs.FS, sub string) map[st
 }
 
 // ServiceNames returns the sorted names of the services.
-func (p Persisted) ServiceNames() (names []string) {
+func (p SavedDefinitions) ServiceNames() (names []string) {
 	for _, s := range p.services {
 		if s.Service != nil {
 			names = append(names, s.Service.Name)
@@ -46,7 +46,7 @@ func (p Persisted) ServiceNames() (names []string) {
 }
 
 // WithToken returns the content of all files, with token as the token of each registration.
-func (p Persisted) WithToken(token string) (files map[string][]byte, err error) {
+func (p SavedDefinitions) WithToken(token string) (files map[string][]byte, err error) {
 	files = map[string][]byte{}
 	for path, s := range p.services {
 		s.Token = token

@@ -114,7 +114,7 @@ func (p *ports) release(ids ...string) {
 		}
 		e, ok := p.state.service(a.Sidecar)
 		return !ok || e.sidecar == nil || (e.service.Port != a.Port &&
-			!slices.ContainsFunc(e.sidecar.Checks, func(x definition.Exposed) bool { return x.ListenerPort == a.Port }))
+			!slices.ContainsFunc(e.sidecar.Checks, func(x definition.ExposedPath) bool { return x.ListenerPort == a.Port }))
 	})
 	if len(p.assigned) < before {
 		_ = p.save() // encoding integers and strings cannot fail

@@ -44,7 +44,7 @@ func (r *Runner) runAlias(c *check) {
 }
 
 // aliasStatus returns the worst status among the checks that an alias depends on.
-func aliasStatus(d *definition.Check, f Aliased) (catalog.Status, string) {
+func aliasStatus(d *definition.Check, f AliasState) (catalog.Status, string) {
 	if !f.Found {
 		if d.AliasService != "" {
 			return catalog.Critical, fmt.Sprintf("Service %q could not be found", d.AliasService)

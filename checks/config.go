@@ -69,8 +69,8 @@ type Sink interface {
 	UpdateCheck(id string, status catalog.Status, output string)
 }
 
-// Aliased is a snapshot of the checks that an alias check depends on.
-type Aliased struct {
+// AliasState is a snapshot of the checks that an alias check depends on.
+type AliasState struct {
 	Checks []*catalog.Check // excludes the alias check itself
 	Found  bool             // the service (or node) exists
 	Index  uint64           // pass as the last argument of the next AliasFunc call
@@ -78,7 +78,7 @@ type Aliased struct {
 
 // AliasFunc returns the checks that an alias check depends on. If last is a non-zero index, it
 // blocks until the checks may have changed after that index or ctx is done.
-type AliasFunc func(ctx context.Context, id string, d *definition.Check, last uint64) (Aliased, error)
+type AliasFunc func(ctx context.Context, id string, d *definition.Check, last uint64) (AliasState, error)
 
 // TLSFunc returns the TLS settings for checks: the client certificate, trusted CAs and server name.
 // It is called for each connection, so that renewed certificates take effect. The caller may modify

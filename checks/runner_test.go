@@ -207,17 +207,17 @@ func TestManyChecks(t *testing.T) {
 func TestAlias(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sink := newRecord()
-		news := make(chan Aliased)
+		news := make(chan AliasState)
 		fail := make(chan error, 1)
 		r := newTestRunner(t, sink, func(_ *Config, d *Deps) {
-			d.Aliased = func(ctx context.Context, id string, _ *definition.Check, last uint64) (Aliased, error) {
+			d.Aliased = func(ctx context.Context, id string, _ *definition.Check, last uint64) (AliasState, error) {
 				select {
 				case f := <-news:
 					return f, nil
 				case err := <-fail:
-					return Aliased{}, err
+					return AliasState{}, err
 				case <-ctx.Done():
-					return Aliased{}, ctx.Err()
+					return AliasState{}, ctx.Err()
 				}
 			}
 		})
@@ -225,13 +225,13 @@ func TestAlias(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, step := range []struct {
-			in   Aliased
+			in   AliasState
 			want string
 		}{
-			{Aliased{}, `0s x critical Service "web" could not be found`},
-			{Aliased{Found: true}, "0s x passing No checks found."},
-			{Aliased{Found: true, Checks: []*catalog.Check{{Status: catalog.Passing}}}, "0s x passing All checks passing."},
-			{Aliased{Found: true, Checks: []*catalog.Check{{Name: "a", Status: catalog.Warning}, {Name: "b", Status: catalog.Critical, Output: "down"}}},
+			{AliasState{}, `0s x critical Service "web" could not be found`},
+			{AliasState{Found: true}, "0s x passing No checks found."},
+			{AliasState{Found: true, Checks: []*catalog.Check{{Status: catalog.Passing}}}, "0s x passing All checks passing."},
+			{AliasState{Found: true, Checks: []*catalog.Check{{Name: "a", Status: catalog.Warning}, {Name: "b", Status: catalog.Critical, Output: "down"}}},
 				`0s x critical Aliased check "b" failing: down`},
 		} {
 			step.in.Index = uint64(i + 1)
@@ -242,7 +242,7 @@ func TestAlias(t *testing.T) {
 		fail <- fmt.Errorf("no servers")
 		time.Sleep(time.Minute)
 		sink.want(t) // unchanged
-		news <- Aliased{Found: true}
+		news <- AliasState{Found: true}
 		synctest.Wait()
 		if got := sink.take(); len(got) != 1 {
 			t.Errorf("after a failure: %q", got)

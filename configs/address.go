@@ -18,12 +18,12 @@ type locator struct {
 	all  []Interface // read on first use
 	only string      // if set, pick considers only the addresses of this interface
 
-	last, chosen chosen     // of the last run, and of this one; see keep
-	missing      netip.Addr // see Addresses.Missing
+	last, chosen chosenAddrs // of the last run, and of this one; see keep
+	missing      netip.Addr  // see Addresses.Missing
 }
 
-// named pairs a local IP address with the name of its interface.
-type named struct {
+// interfaceAddr pairs a local IP address with the name of its interface.
+type interfaceAddr struct {
 	iface string
 	addr  netip.Addr
 }
@@ -40,18 +40,18 @@ func (r *locator) interfaces() []Interface {
 }
 
 // local returns this machine's addresses, excluding link-local ones, which require a zone.
-func (r *locator) local() (found []named) {
+func (r *locator) local() (found []interfaceAddr) {
 	for _, i := range r.interfaces() {
 		for _, a := range i.Addrs {
 			if !a.IsLinkLocalUnicast() && !a.IsMulticast() {
-				found = append(found, named{i.Name, a})
+				found = append(found, interfaceAddr{i.Name, a})
 			}
 		}
 	}
 	return found
 }
 
-func choices(list []named) string {
+func choices(list []interfaceAddr) string {
 	if len(list) == 0 {
 		return "none"
 	}
@@ -225,7 +225,7 @@ const anyAddress = "advertised for "
 // pick returns the address to advertise if the agent binds to all addresses: the only
 // private IPv4 address, or for "::" the only public IPv6 address.
 func (r *locator) pick(bind netip.Addr) netip.Addr {
-	var found []named
+	var found []interfaceAddr
 	kind := "private IPv4"
 	fits := func(a netip.Addr) bool { return a.Is4() && IsPrivate(a) }
 	if bind.Is6() {
@@ -235,7 +235,7 @@ func (r *locator) pick(bind netip.Addr) netip.Addr {
 	for _, i := range r.interfaces() {
 		for _, a := range r.own(i) {
 			if fits(a) && (r.only == "" || i.Name == r.only) {
-				found = append(found, named{i.Name, a})
+				found = append(found, interfaceAddr{i.Name, a})
 			}
 		}
 	}
@@ -505,7 +505,7 @@ type Addresses struct {
 	SocketGroup      string
 	SocketMode       string // octal
 
-	chosen  chosen
+	chosen  chosenAddrs
 	missing netip.Addr
 }
 

@@ -28,8 +28,8 @@ const (
 	maxDataFile = 4 << 20
 )
 
-// chosen maps the values of address keys to the addresses that they resolved to.
-type chosen map[string]netip.Addr
+// chosenAddrs maps the values of address keys to the addresses that they resolved to.
+type chosenAddrs map[string]netip.Addr
 
 // InterfaceTemplate returns the value of bind_addr that follows the address of an interface.
 func InterfaceTemplate(name string) string {
@@ -50,7 +50,7 @@ func (s *Settings) SaveAddresses() error {
 
 // FirstChoice returns the name and content of a file in data_dir that makes an agent start at addr, as if value had resolved to addr.
 func FirstChoice(value string, addr netip.Addr) (name string, text []byte) {
-	text, _ = json.Marshal(chosen{value: addr}) // an address always has a text
+	text, _ = json.Marshal(chosenAddrs{value: addr}) // an address always has a text
 	return keptFile, text
 }
 
@@ -59,7 +59,7 @@ func FirstChoice(value string, addr netip.Addr) (name string, text []byte) {
 func (a *Addresses) Missing() netip.Addr { return a.missing }
 
 // readChosen returns the saved choices, or nil if the file is missing or damaged. The values are then evaluated again.
-func readChosen(dataDir string) (c chosen) {
+func readChosen(dataDir string) (c chosenAddrs) {
 	if json.Unmarshal(readDataFile(filepath.Join(dataDir, keptFile)), &c) != nil {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (r *locator) recall(dataDir, node string) {
 		}
 	}
 	if bind == InterfaceTemplate(holder(r.interfaces(), last.Addr()).Name) {
-		r.last = chosen{bind: Lasting(r.interfaces(), last.Addr())}
+		r.last = chosenAddrs{bind: Lasting(r.interfaces(), last.Addr())}
 	}
 }
 
@@ -126,7 +126,7 @@ func (r *locator) keep(value string, fixed bool, choose func() netip.Addr) netip
 
 func (r *locator) note(value string, a netip.Addr) netip.Addr {
 	if r.chosen == nil {
-		r.chosen = chosen{}
+		r.chosen = chosenAddrs{}
 	}
 	r.chosen[value] = a
 	return a

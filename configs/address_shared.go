@@ -26,7 +26,7 @@ func (r *locator) withoutShared(result string) string {
 	}
 	for _, n := range r.local() {
 		own := !r.isShared(n.addr) && !n.addr.IsLoopback() && n.addr.Is4() == shared.Is4()
-		if len(rest) == 0 && own && slices.Contains(r.local(), named{n.iface, shared}) {
+		if len(rest) == 0 && own && slices.Contains(r.local(), interfaceAddr{n.iface, shared}) {
 			return n.addr.String()
 		}
 	}

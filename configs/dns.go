@@ -38,7 +38,7 @@ func (r *resolver) dns(a *Addresses) dnsserver.Config {
 		r.warnf("dns_config.shared_addresses", "dns_config.shared_addresses has no effect, because DNS is off: set ports.dns")
 	}
 	own := func(addr netip.Addr) bool {
-		return slices.ContainsFunc(r.loc.local(), func(n named) bool { return n.addr == addr })
+		return slices.ContainsFunc(r.loc.local(), func(n interfaceAddr) bool { return n.addr == addr })
 	}
 	if err := d.Recursion.CheckLoop(a.DNS, own); err != nil {
 		r.errorf("recursors", "%v", err)

@@ -20,7 +20,7 @@ func defaultFile() file {
 
 // builtin decodes an embedded configuration file and panics if it is invalid. A test decodes
 // every such file, so users never see the panic.
-func builtin(name string, text []byte) (f file, set hclconf.Found) {
+func builtin(name string, text []byte) (f file, set hclconf.Positions) {
 	root, err := hclconf.Parse(name, text)
 	if err == nil {
 		set, err = hclconf.Decode(root, &f, hclconf.Options{})

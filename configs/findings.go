@@ -16,7 +16,7 @@ const (
 
 // findings collects errors and warnings with their positions.
 type findings struct {
-	where     hclconf.Found
+	where     hclconf.Positions
 	checkOnly bool
 	errs      []string
 	passing   int // number of errs that are transient, so they may clear without a configuration change

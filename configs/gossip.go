@@ -161,8 +161,8 @@ type autopilotFile struct {
 	UpgradeVersionTag       *string        `hcl:"upgrade_version_tag" later:"enterprise" doc:"node metadata key that names a version"`
 }
 
-// Joining lists the agents to join and controls how failed joins are retried.
-type Joining struct{ LAN, WAN gossip.Retry }
+// JoinSettings lists the agents to join and controls how failed joins are retried.
+type JoinSettings struct{ LAN, WAN gossip.Retry }
 
 // Gossip configures the LAN and WAN gossip pools. Zero values select the pool's defaults.
 type Gossip struct {

@@ -72,7 +72,7 @@ func (l *loader) sources() {
 }
 
 func newLoader(in *Input) *loader {
-	l := &loader{in: in, where: hclconf.Found{}, merged: defaultFile()}
+	l := &loader{in: in, where: hclconf.Positions{}, merged: defaultFile()}
 	l.opts = hclconf.Options{Loose: true, Warn: l.warn, Seen: l.idle}.Many()
 	l.imageDefaults()
 	if in.Dev {
@@ -118,8 +118,8 @@ type loader struct {
 	in       *Input
 	opts     hclconf.Options
 	merged   file
-	texts    []sourceText  // the text of every loaded source, in order
-	where    hclconf.Found // the source that set each key
+	texts    []sourceText      // the text of every loaded source, in order
+	where    hclconf.Positions // the source that set each key
 	warnings []string
 	errs     []error
 	passing  int // number of errs that may be transient

@@ -99,8 +99,8 @@ func TestDefaults(t *testing.T) {
 			SessionGrace:     10 * time.Second,
 			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: backend.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
 		},
-		Leaving:    Leaving{OnTerminate: true, DrainTime: 5 * time.Second},
-		Joining:    Joining{LAN: gossip.Retry{RetryInterval: 30 * time.Second}, WAN: gossip.Retry{RetryInterval: 30 * time.Second}},
+		Leaving:    LeaveSettings{OnTerminate: true, DrainTime: 5 * time.Second},
+		Joining:    JoinSettings{LAN: gossip.Retry{RetryInterval: 30 * time.Second}, WAN: gossip.Retry{RetryInterval: 30 * time.Second}},
 		Federation: Federation{LostAfter: 5 * time.Second},
 		FullCopy:   FullCopy{Bytes: 64 << 20, Clients: view.FullLimits{Names: 10000, Pushes: 5000}},
 		Gossip:     Gossip{ReconnectTimeout: 72 * time.Hour, ReconnectWAN: 72 * time.Hour, VerifyIncoming: true, VerifyOutgoing: true},
@@ -127,7 +127,7 @@ func TestDefaults(t *testing.T) {
 		Bind: any4, Client: []netip.Addr{lo}, AdvertiseLAN: lan, AdvertiseLANIPv4: lan, AdvertiseWAN: lan, AdvertiseWANIPv4: lan,
 		SerfLAN: netip.AddrPortFrom(any4, 8301), SerfWAN: netip.AddrPortFrom(any4, 8302),
 		DNS: []netip.AddrPort{netip.AddrPortFrom(lo, 8600)}, HTTP: []netip.AddrPort{netip.AddrPortFrom(lo, 8500)},
-		chosen: chosen{anyAddress + "0.0.0.0": lan},
+		chosen: chosenAddrs{anyAddress + "0.0.0.0": lan},
 	}
 	got, wanted := reflect.ValueOf(*s), reflect.ValueOf(*want)
 	for i := range got.NumField() {

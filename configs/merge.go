@@ -9,7 +9,7 @@ import (
 
 // merger merges one configuration source into the result of the preceding sources.
 type merger struct {
-	set hclconf.Found // the keys that the later source sets
+	set hclconf.Positions // the keys that the later source sets
 	// listsFirst prepends the new source's list items instead of appending, as documented for flags.
 	listsFirst bool
 }

@@ -7,33 +7,33 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-// Merged is the result of merging configuration files over the defaults, as an agent would. It is not validated, so it can hold a
+// MergedFiles is the result of merging configuration files over the defaults, as an agent would. It is not validated, so it can hold a
 // configuration that would not start on this machine.
-type Merged struct {
+type MergedFiles struct {
 	file    file
 	implied []string
 }
 
 // Merge reads and merges configuration files and directories. It skips values that cannot be decoded, and returns an error only for
 // a file that cannot be read or parsed.
-func Merge(paths []string) (Merged, error) {
-	l := &loader{in: &Input{}, where: hclconf.Found{}, merged: defaultFile(), comparing: true}
+func Merge(paths []string) (MergedFiles, error) {
+	l := &loader{in: &Input{}, where: hclconf.Positions{}, merged: defaultFile(), comparing: true}
 	l.opts = hclconf.Options{Loose: true, Warn: l.warn}.Many()
 	for _, path := range paths {
 		l.path(path)
 	}
 	if len(l.errs) > 0 {
-		return Merged{}, l.errs[0]
+		return MergedFiles{}, l.errs[0]
 	}
 	implied := l.implied()
-	return Merged{l.merged, implied}, nil
+	return MergedFiles{l.merged, implied}, nil
 }
 
 // Implied returns the keys that are true only because a deprecated key implies them, as acl_datacenter implies acl.enabled.
-func (m Merged) Implied() []string { return m.implied }
+func (m MergedFiles) Implied() []string { return m.implied }
 
 // Changed returns the sorted keys whose values differ between m and other.
-func (m Merged) Changed(other Merged) (keys []string) {
+func (m MergedFiles) Changed(other MergedFiles) (keys []string) {
 	a, b := m.file, other.file
 	add := func(key string) { keys = append(keys, key) }
 	compare("", reflect.ValueOf(a), reflect.ValueOf(b), add)

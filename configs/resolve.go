@@ -68,12 +68,12 @@ func (r *resolver) settings() *Settings {
 	r.maxStale(s.DNS.MaxStale)
 	s.Limits = r.limits()
 	s.Audit = r.audit()
-	s.Leaving = Leaving{
+	s.Leaving = LeaveSettings{
 		OnTerminate:     or(f.LeaveOnTerm, !s.Server.Enabled),
 		SkipOnInterrupt: or(f.SkipLeaveOnInt, s.Server.Enabled),
 		DrainTime:       value(f.Performance.LeaveDrainTime),
 	}
-	s.Joining = Joining{
+	s.Joining = JoinSettings{
 		LAN: gossip.Retry{
 			RetryJoin: r.targets("retry_join", f.RetryJoin), RetryInterval: value(f.RetryInterval), RetryMax: value(f.RetryMax),
 		},

@@ -39,8 +39,8 @@ type Settings struct {
 	HTTP       httpapi.Config
 	Limits     Limits
 	Audit      Audit
-	Leaving    Leaving
-	Joining    Joining
+	Leaving    LeaveSettings
+	Joining    JoinSettings
 	Gossip     Gossip
 	Federation Federation
 	FullCopy   FullCopy
@@ -58,9 +58,9 @@ type Settings struct {
 
 	certificates checksums // of the files that the sources name, as they were at the load
 
-	effective file          // merged sources, compared by Diff
-	where     hclconf.Found // source position of each key, used by Place
-	input     *Input        // input and texts are the original sources, which MovedTo resolves again
+	effective file              // merged sources, compared by Diff
+	where     hclconf.Positions // source position of each key, used by Place
+	input     *Input            // input and texts are the original sources, which MovedTo resolves again
 	texts     []sourceText
 }
 
@@ -112,8 +112,8 @@ type Paths struct {
 	AutoReload  bool     // reload when a source changes
 }
 
-// Leaving controls whether and how the agent leaves the cluster on shutdown.
-type Leaving struct {
+// LeaveSettings controls whether and how the agent leaves the cluster on shutdown.
+type LeaveSettings struct {
 	OnTerminate     bool
 	SkipOnInterrupt bool
 	DrainTime       time.Duration

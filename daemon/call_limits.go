@@ -8,7 +8,7 @@ import (
 // callLimits rate-limits this agent's incoming requests and its outgoing RPCs to servers.
 type callLimits struct {
 	requests *ratelimit.Limiter
-	outgoing *ratelimit.Outgoing
+	outgoing *ratelimit.OutgoingLimiter
 }
 
 // rpcParts limits connections from other agents to 1/rpcParts of the open file limit. The share is

@@ -128,7 +128,7 @@ type access struct {
 	callLimits
 
 	dnsRights   *rights.Filter // on servers with ACLs only
-	savedRights *rights.Saved  // set only on servers that resolve the DNS token in the primary datacenter
+	savedRights *rights.Store  // set only on servers that resolve the DNS token in the primary datacenter
 }
 
 // New returns an agent for settings that package configs has validated. Open starts it.
@@ -172,7 +172,7 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 		d.applySecrets(d.keeper.State().Identity)
 	}
 	d.newAddressWatch()
-	d.watcher = tokens.NewWatcher(d.tokens, func(ctx context.Context, secret string) (*acl.Resolved, error) {
+	d.watcher = tokens.NewWatcher(d.tokens, func(ctx context.Context, secret string) (*acl.Resolution, error) {
 		return tokens.Check(ctx, d.caller, secret)
 	}, d.log)
 	for _, w := range append(httpsWarnings(settings), d.tls.Warnings()...) {

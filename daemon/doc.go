@@ -5,7 +5,7 @@
 // On a server, a request passes through these Callers, outermost first:
 //
 //   - callmetrics.Client counts it.
-//   - ratelimit.Limiter and ratelimit.Outgoing apply rate limits.
+//   - ratelimit.Limiter and ratelimit.OutgoingLimiter apply rate limits.
 //   - federation.Router sends it to this server, the leader or a remote datacenter.
 //   - callmetrics.Server times it.
 //   - server.Server executes it.

@@ -19,7 +19,7 @@ import (
 func enrolmentAllocations(t *testing.T, machines int) (allocations int) {
 	const enrolments = 10
 	synctest.Test(t, func(t *testing.T) {
-		id, err := trust.Found(trust.Founding{Name: "fra1", Datacenter: "fra", Domain: "consul"}, time.Now())
+		id, err := trust.Found(trust.Founder{Name: "fra1", Datacenter: "fra", Domain: "consul"}, time.Now())
 		mustSucceed(t, err)
 		var records []*trust.Machine
 		for i := range machines {
@@ -28,7 +28,7 @@ func enrolmentAllocations(t *testing.T, machines int) (allocations int) {
 		}
 		id.Ledger = id.Ledger.Merge(trust.Of(records...))
 		f := &fleet{cluster: newCluster(t), root: id.Management}
-		f.install(f.add(spec{key: "fra1"}), &identity.Enrolled{Identity: id, Primary: "fra"})
+		f.install(f.add(spec{key: "fra1"}), &identity.EnrolResult{Identity: id, Primary: "fra"})
 		code := f.invite("fra1", rpc.InviteRequest{Role: trust.Client, Uses: enrolments})
 		ip, path := f.add(spec{key: "new"}).ip, filepath.Join(f.identityDir("fra1"), identity.File)
 		time.Sleep(10 * time.Second)

@@ -39,10 +39,10 @@ func withFleet(t *testing.T, do func(*fleet)) { withFleetAhead(t, 0, do) }
 // withFleetAhead sets fra1 up with a clock that is ahead.
 func withFleetAhead(t *testing.T, ahead time.Duration, do func(*fleet)) {
 	synctest.Test(t, func(t *testing.T) {
-		id, err := trust.Found(trust.Founding{Name: "fra1", Datacenter: "fra", Domain: "consul"}, time.Now().Add(ahead))
+		id, err := trust.Found(trust.Founder{Name: "fra1", Datacenter: "fra", Domain: "consul"}, time.Now().Add(ahead))
 		mustSucceed(t, err)
 		f := &fleet{newCluster(t), id.Management, map[*daemon.Daemon]fleetEdges{}}
-		f.install(f.add(spec{key: "fra1"}), &identity.Enrolled{Identity: id, Primary: "fra"})
+		f.install(f.add(spec{key: "fra1"}), &identity.EnrolResult{Identity: id, Primary: "fra"})
 		f.wantNode("fra1", "fra1", "fra")
 		do(f)
 	})
@@ -59,7 +59,7 @@ func (f *fleet) identity(key string) *trust.Identity {
 }
 
 // install writes a machine's files, and starts its agent.
-func (f *fleet) install(n *labNode, e *identity.Enrolled) {
+func (f *fleet) install(n *labNode, e *identity.EnrolResult) {
 	f.t.Helper()
 	config := e.Config(f.identityDir(n.key))
 	for _, name := range e.Identity.Self.Services {
@@ -84,7 +84,7 @@ func (f *fleet) invite(at string, in rpc.InviteRequest) (code *trust.Code) {
 }
 
 // apply enrols a machine with a new key, and starts nothing.
-func (f *fleet) apply(ip, name string, code *trust.Code) (*identity.Enrolled, error) {
+func (f *fleet) apply(ip, name string, code *trust.Code) (*identity.EnrolResult, error) {
 	key, err := trust.NewKey()
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func (f *fleet) rebuild(r rebuilding) {
 	n := f.add(spec{key: r.key, name: r.name, ip: r.ip})
 	id, err := trust.Recover(backup, trust.Recovery{Name: n.name, Force: r.force}, time.Now())
 	mustSucceed(f.t, err, os.WriteFile(n.dir+".snap", []byte(r.snapshot), 0o600))
-	e := &identity.Enrolled{Identity: id, Primary: "fra", FoundsSite: true}
+	e := &identity.EnrolResult{Identity: id, Primary: "fra", FoundsSite: true}
 	if r.join != "" {
 		e.Join = []string{f.nodes[r.join].ip}
 	}

@@ -14,14 +14,14 @@ import (
 	"go.uber.org/zap"
 )
 
-func (p process) Reload(ctx context.Context) (httpapi.Reloaded, error) {
+func (p process) Reload(ctx context.Context) (httpapi.ReloadResult, error) {
 	if p.d.opts.Reload == nil {
-		return httpapi.Reloaded{},
+		return httpapi.ReloadResult{},
 			fault.Newf(fault.Invalid, "this agent was started without a configuration that could be reloaded: restart it instead")
 	}
 	before := p.d.latest.Load()
 	if err := p.d.opts.Reload(ctx); err != nil {
-		return httpapi.Reloaded{}, err
+		return httpapi.ReloadResult{}, err
 	}
 	return p.d.changes(before, p.d.latest.Load()), nil
 }
@@ -116,7 +116,7 @@ func (d *Daemon) withSecurityOf(next *configs.Settings) *configs.Settings {
 
 // changes returns the configuration keys that this reload applies, and the keys that have changed
 // since startup but require a restart.
-func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
+func (d *Daemon) changes(before, next *configs.Settings) httpapi.ReloadResult {
 	changed := configs.Applied(before, next)
 	_, restart := configs.Diff(d.settings, next)
 	if !d.settings.ACL.Enabled { // neither tokens nor the default policy are in use
@@ -136,5 +136,5 @@ func (d *Daemon) changes(before, next *configs.Settings) httpapi.Reloaded {
 	case pool.EncryptsWith(next.Gossip.Key): // "consul keyring" has already activated the configured key
 		restart = slices.DeleteFunc(restart, func(key string) bool { return key == "encrypt" })
 	}
-	return httpapi.Reloaded{Changed: append([]string{}, changed...), NeedRestart: append([]string{}, restart...)}
+	return httpapi.ReloadResult{Changed: append([]string{}, changed...), NeedRestart: append([]string{}, restart...)}
 }

@@ -22,7 +22,7 @@ func TestStatusOfClone(t *testing.T) {
 				if sameID {
 					clone.id = original.id
 				}
-				f.install(clone, &identity.Enrolled{Identity: f.identity("app1"), Primary: "fra", Join: []string{f.nodes["fra1"].ip}})
+				f.install(clone, &identity.EnrolResult{Identity: f.identity("app1"), Primary: "fra", Join: []string{f.nodes["fra1"].ip}})
 				want := fmt.Sprintf("two agents run as node app1, at %s:8301 and at %s:8301", original.ip, clone.ip)
 				f.wantStatus("app2", "", situation.Degraded, want)
 				for range 10 {
@@ -49,7 +49,7 @@ func TestCloneLeaves(t *testing.T) {
 		before := created()
 		original, clone := f.nodes["app1"], f.add(spec{key: "clone", name: "app1"})
 		clone.id = original.id
-		f.install(clone, &identity.Enrolled{Identity: f.identity("app1"), Primary: "fra", Join: []string{f.nodes["fra1"].ip}})
+		f.install(clone, &identity.EnrolResult{Identity: f.identity("app1"), Primary: "fra", Join: []string{f.nodes["fra1"].ip}})
 		f.wait(time.Minute)
 		began := time.Now()
 		mustSucceed(f.t, f.leave(clone))

@@ -28,8 +28,8 @@ type views struct {
 	feed     *view.Feed         // pushes names to subscribers; on servers only
 	names    *view.Mirror       // the datacenter's names; on clients only
 	followed followed.Set       // followed Consul datacenters; on servers only
-	saved    *saved.Saved       // keeps names across restarts; optional
-	copies   *saved.Saved       // persists full copies (all names of a datacenter) across restarts; optional
+	saved    *saved.Store       // keeps names across restarts; optional
+	copies   *saved.Store       // persists full copies (all names of a datacenter) across restarts; optional
 	tokenMu  backend.Lock       // held while the DNS token changes, which may wait for the primary datacenter
 	owner    string             // of the DNS token of the current subscriptions; guarded by tokenMu
 }
@@ -93,7 +93,7 @@ func (v *views) openRemoteOnServer(ctx context.Context, d *Daemon) error {
 	}
 	v.followed.Open(ctx, sources, followed.Deps{
 		Datacenter: s.Node.Datacenter, Store: d.store, FilterFor: d.viewFilter(), WAN: d.pools.WANDatacenters, Log: d.log,
-		Serve: func(c followed.Copy) rpc.Caller { return d.srv.Serve(backend.Followed(c)) },
+		Serve: func(c followed.Copy) rpc.Caller { return d.srv.Serve(backend.FollowedCatalog(c)) },
 	})
 	d.store.RunLeader(v.followed.Lead)
 	d.onClose("followed datacenters", v.followed.Close)
@@ -148,7 +148,7 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 	if dir == "" || (d.settings.Dev && d.settings.Server.Enabled) {
 		return nil
 	}
-	open := func(cfg saved.Config) (*saved.Saved, error) {
+	open := func(cfg saved.Config) (*saved.Store, error) {
 		cfg.Owner = d.tokenOwner()
 		file, err := saved.New(cfg, d.log.Named("views"))
 		if err != nil {
@@ -175,7 +175,7 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 
 // setOwner records which DNS token the saved names belong to. Changing the owner discards the names saved so far.
 func (v *views) setOwner(owner string) {
-	for _, file := range []*saved.Saved{v.saved, v.copies} {
+	for _, file := range []*saved.Store{v.saved, v.copies} {
 		if file != nil {
 			file.SetOwner(owner)
 		}
@@ -185,7 +185,7 @@ func (v *views) setOwner(owner string) {
 // keepPolicies keeps the services' saved policies on disk when the agent leaves and deregisters its services. The sidecars need
 // those policies if the agent returns while the servers are unreachable.
 func (v *views) keepPolicies() {
-	for _, file := range []*saved.Saved{v.saved, v.copies} {
+	for _, file := range []*saved.Store{v.saved, v.copies} {
 		if file != nil {
 			file.KeepPolicies()
 		}

@@ -101,7 +101,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 	if d.assumed.Home != "" {
 		live.zone = live.zone.AtHome(d.assumed.Home)
 	}
-	seen := &authdns.Pinned{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
+	seen := &authdns.PinnedSource{Source: s.deps.Source, Datacenter: live.cfg.Datacenter}
 	live.zone = live.zone.With(seen, unshuffled).Explaining(d.assumed.Locality, d.assumed.Policy) // keep the explanation deterministic
 	d.assumed.addClient(m.IsEdns0())
 	asked := new(stepTrace)
@@ -162,7 +162,7 @@ func (d Direct) Explain(ctx context.Context, name, qtype string, from netip.Addr
 func unshuffled(int, func(i, j int)) {}
 
 // trace repeats the query against a recording source and adds the recorded lookups to out.
-func trace(ctx context.Context, live *live, seen *authdns.Pinned, name authdns.Name, qtype uint16,
+func trace(ctx context.Context, live *live, seen *authdns.PinnedSource, name authdns.Name, qtype uint16,
 	from netip.Addr, r *dns.Msg, out *Explanation) {
 	ctx, cancel := context.WithTimeout(ctx, live.cfg.Limits.RemoteTimeout)
 	defer cancel()

@@ -43,7 +43,7 @@ func (a *Assumption) addClient(opt *dns.OPT) {
 
 // traceSteering adds the steering decisions and each instance's traffic share to out, for a name with a traffic policy or a drain.
 // The argument whole is the reply r before truncation.
-func traceSteering(ctx context.Context, z *authdns.Zone, seen *authdns.Pinned, name authdns.Name, qtype uint16,
+func traceSteering(ctx context.Context, z *authdns.Zone, seen *authdns.PinnedSource, name authdns.Name, qtype uint16,
 	r *dns.Msg, whole *authdns.Reply, out *Explanation) {
 	out.Steering = whole.Choice.Account()
 	if svc := seen.Found(cmp.Or(name.Datacenter, z.Home()), name.Label); svc != nil && svc.Rules != nil {

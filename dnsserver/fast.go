@@ -27,7 +27,7 @@ import (
 type fast struct {
 	source     view.Cacheable
 	versions   *fastpath.Versions
-	routing    routing
+	routing    routingChanges
 	defaults   []byte    // catalog.AllServices, for lookups without an allocation
 	responders sync.Pool // pool of *responder for unbatched queries
 
@@ -50,13 +50,13 @@ type fast struct {
 	clock boottime.Clock
 	start time.Time
 	// listing caches the slow path's most recent list of datacenters. It may be nil.
-	listing atomic.Pointer[listing]
+	listing atomic.Pointer[datacenterCache]
 	// guesses rate-limits the packing of answers for names that have no exact match in a user's DNS zone.
 	guesses *rate.Limiter
 }
 
-// packed holds the fast-path state that is rebuilt for each configuration.
-type packed struct {
+// fastState holds the fast-path state that is rebuilt for each configuration.
+type fastState struct {
 	table     *fastpath.Table
 	negative  *fastpath.Negative
 	unspelled *fastpath.Negative // like negative, but only for names without a datacenter
@@ -64,14 +64,14 @@ type packed struct {
 }
 
 // find returns the table entry for key, or nil. The entry may be outdated.
-func (p *packed) find(key []byte) *fastpath.Entry {
+func (p *fastState) find(key []byte) *fastpath.Entry {
 	probe := [1]fastpath.Probe{{Key: key}}
 	p.table.Find(probe[:])
 	return probe[0].Entry
 }
 
 // away returns the client's place if the client has a different home datacenter or gets WAN addresses, and nil otherwise.
-func (p *packed) away(q *fastpath.Query, from client) *clientnet.Place {
+func (p *fastState) away(q *fastpath.Query, from client) *clientnet.Place {
 	if networks := p.zone.Networks(); networks.AnyAway() {
 		if place := networks.Find(fastClientOf(q, from)); place.Away() {
 			return place
@@ -83,10 +83,10 @@ func (p *packed) away(q *fastpath.Query, from client) *clientnet.Place {
 // forLocality returns the table entry for the client's place. e is the entry stored under the query's key, and may be nil.
 //
 // Most answers are the same for all clients, so e is returned as is.
-// If e is a fastpath.Signpost, or packed.away returns a place for the client, forLocality looks up the place's own entry.
+// If e is a fastpath.Signpost, or fastState.away returns a place for the client, forLocality looks up the place's own entry.
 // An outdated signpost is harmless, because callers validate the returned entry.
 // localityBits is the client subnet scope, if the query has a subnet and the answer may depend on the place.
-func (p *packed) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
+func (p *fastState) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	networks := p.zone.Networks()
 	signpost := e != nil && len(e.Answer()) > 0 && e.Answer().Has(fastpath.ByLocality)
 	if !signpost && !networks.AnyAway() {
@@ -103,7 +103,7 @@ func (p *packed) forLocality(e *fastpath.Entry, q *fastpath.Query, from client) 
 }
 
 // entry returns the table entry for query q and the client's locality, or nil. The entry may be outdated.
-func (p *packed) entry(q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
+func (p *fastState) entry(q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	return p.forLocality(p.find(q.Key[:q.KeyLen]), q, from)
 }
 
@@ -151,7 +151,7 @@ func (f *fast) datacenterID(dc string) (uint16, bool) {
 }
 
 // newPacked builds the fast-path state for cfg. It returns nil if the fast path cannot be used.
-func (s *Server) newPacked(cfg *Config, opt authdns.Options) *packed {
+func (s *Server) newPacked(cfg *Config, opt authdns.Options) *fastState {
 	if s.fast == nil || cfg.DisableCompression {
 		return nil
 	}
@@ -173,7 +173,7 @@ func (s *Server) newPacked(cfg *Config, opt authdns.Options) *packed {
 	z.Services, z.Nodes = z.Services[:1], z.Nodes[:1]
 	unspelled, _ := fastpath.NewNegative(z)   // it has encoded these names above
 	opt.ARecordLimit, opt.Unbounded = 0, true // pack all records; each reply picks its own random subset
-	return &packed{
+	return &fastState{
 		table:     fastpath.New(fastpath.DefaultConfig()),
 		negative:  negative,
 		unspelled: unspelled,

@@ -53,9 +53,9 @@ func (v routingVersion) approve(a *recurse.Answer) {
 
 // approved returns the cached upstream answer for q, if the fast path may serve it to this client. own is the state of the local
 // datacenter's view.
-func (s *Server) approved(q *fastpath.Query, from client, own *view.Validity, now time.Time) (recurse.Encoded, bool) {
+func (s *Server) approved(q *fastpath.Query, from client, own *view.Validity, now time.Time) (recurse.EncodedAnswer, bool) {
 	if q.Flags&fastpath.FlagRD == 0 {
-		return recurse.Encoded{}, false
+		return recurse.EncodedAnswer{}, false
 	}
 	key := recurse.Key{
 		Name: q.Name(), Type: q.Type, Class: dns.ClassINET, CD: q.Flags&fastpath.FlagCD != 0, DO: q.DO, Subnet: q.Subnet(),
@@ -71,8 +71,8 @@ func isReverse(name string) bool {
 	return dnszone.Within(name, "in-addr.arpa.") || dnszone.Within(name, "ip6.arpa.")
 }
 
-// routing counts the changes that may affect which servers answer a name outside the agent's domain.
-type routing struct {
+// routingChanges counts the changes that may affect which servers answer a name outside the agent's domain.
+type routingChanges struct {
 	changes atomic.Uint32
 	// zones holds the list of DNS zones that watchZones last read. When the list changes, zones is reset to a new, empty list until
 	// watchZones reads it again.
@@ -81,7 +81,7 @@ type routing struct {
 }
 
 // changed handles a change to s in the local datacenter. It advances the routing version if the change may affect routing.
-func (r *routing) changed(s view.Subject) {
+func (r *routingChanges) changed(s view.Subject) {
 	switch s {
 	case view.ZonesSubject():
 		r.zones.Store(new(dnszone.List))
@@ -100,7 +100,7 @@ func (r *routing) changed(s view.Subject) {
 // version returns the current routing version; clock is the time since fast.start. Even without a change, the version advances once
 // per own.Touch interval. This sends an occasional query down the slow path, which keeps the subscription to a fall-through zone
 // alive.
-func (r *routing) version(own *view.Validity, clock time.Duration) routingVersion {
+func (r *routingChanges) version(own *view.Validity, clock time.Duration) routingVersion {
 	changes := r.changes.Load() + 1
 	if own.Touch > 0 {
 		changes += uint32(clock / own.Touch)
@@ -112,7 +112,7 @@ func (r *routing) version(own *view.Validity, clock time.Duration) routingVersio
 // server closes.
 func (s *Server) watchZones() {
 	r := &s.fast.routing
-	var known map[string]dnszone.Listed
+	var known map[string]dnszone.ListEntry
 	for {
 		pending := r.zones.Load()
 		list := s.deps.Source.Zones(s.fast.noWait)
@@ -134,8 +134,8 @@ func (s *Server) watchZones() {
 
 // flushChanged flushes the cached upstream answers of each zone that differs between known and list. It returns the zones in list
 // by name.
-func (s *Server) flushChanged(known map[string]dnszone.Listed, list *dnszone.List) map[string]dnszone.Listed {
-	now := map[string]dnszone.Listed{}
+func (s *Server) flushChanged(known map[string]dnszone.ListEntry, list *dnszone.List) map[string]dnszone.ListEntry {
+	now := map[string]dnszone.ListEntry{}
 	var changed []string
 	if list != nil {
 		for _, z := range slices.Concat(list.Zones, list.Forwarded) {

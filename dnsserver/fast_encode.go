@@ -32,7 +32,7 @@ func (p *packer) encode(name authdns.Name, a *authdns.Reply, literal bool) (answ
 		return nil, false // each reply omits a different set of records
 	case several && p.live.cfg.Sort == sortNear:
 		return nil, false // the order depends on more than the service
-	case kind == authdns.Service && !p.fair(a):
+	case kind == authdns.Service && !p.hasSameOdds(a):
 		return nil, false
 	case kind == authdns.Service && p.q.Type == dns.TypeSRV && len(a.Answer) > 0:
 		answer, err = p.targets(a)
@@ -80,9 +80,9 @@ func numbered(addrs []netip.Addr) []int {
 	return out
 }
 
-// fair reports whether the fast path, by shuffling the packed answer, would pick each instance with the same probability as the
+// hasSameOdds reports whether the fast path, by shuffling the packed answer, would pick each instance with the same probability as the
 // slow path.
-func (p *packer) fair(a *authdns.Reply) bool {
+func (p *packer) hasSameOdds(a *authdns.Reply) bool {
 	c, srv := &a.Choice, p.q.Type == dns.TypeSRV
 	limited := func(t steer.Target) bool { return len(t.Instances) > p.live.cfg.ARecordLimit }
 	switch {
@@ -94,7 +94,7 @@ func (p *packer) fair(a *authdns.Reply) bool {
 		// Both paths shuffle the same thing: records for the datacenter "all", and otherwise instances (see Answer.WithInstances).
 		return true
 	case len(a.Answer) > 1:
-		return instancesOf(a) == len(a.Answer) // fair only if each instance has a record of its own
+		return instancesOf(a) == len(a.Answer) // the odds are the same only if each instance has a record of its own
 	case len(a.Answer) == 1 && (srv || p.q.Type == dns.TypeSVCB || p.q.Type == dns.TypeHTTPS):
 		return instancesOf(a) <= 1 // instances merged into one record may differ in fields such as the weight
 	}

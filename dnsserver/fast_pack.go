@@ -99,7 +99,7 @@ func expensive(live *live, q *fastpath.Query, from client) bool {
 	return e != nil && (len(e.Answer()) == 0 || len(e.Answer()) > largeAnswer)
 }
 
-// packedEntry is like packed.entry, but returns only a valid entry.
+// packedEntry is like fastState.entry, but returns only a valid entry.
 func (s *Server) packedEntry(live *live, q *fastpath.Query, from client) (_ *fastpath.Entry, localityBits int) {
 	var now moment
 	now.reset(s.fast, time.Now())

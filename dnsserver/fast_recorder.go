@@ -18,8 +18,8 @@ import (
 type recorder struct {
 	authdns.Source
 	f       *fast
-	own     string   // name of the local datacenter
-	listing *listing // cached list of datacenters; nil if missing or expired
+	own     string           // name of the local datacenter
+	listing *datacenterCache // cached list of datacenters; nil if missing or expired
 
 	mu       sync.Mutex // the zone may run lookups concurrently
 	seen     []pendingDependency

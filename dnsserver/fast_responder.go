@@ -130,7 +130,7 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 			r.Scope = scopeOf(q.SubnetBits(), addr, networks.Scope(addr), false)
 		}
 	default:
-		return c.answerOutside(msg, q, from, standing{trusted, guarded})
+		return c.answerOutside(msg, q, from, guardStatus{trusted, guarded})
 	}
 	if rcode == rcodeNameError && c.s.guards.unknownExceeded(guard, q.Name(), trusted, from.addr, c.now) {
 		return c.refuse(msg, q, guarded, from)
@@ -156,20 +156,20 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	return c.limitRate(n, msg, q, rcode, guarded, from)
 }
 
-// standing describes which of the Guard limits apply to a client.
-type standing struct {
+// guardStatus describes which of the Guard limits apply to a client.
+type guardStatus struct {
 	trusted bool // the client's network is exempt from all limits
 	guarded bool // the client's address may be forged
 }
 
 // answerOutside replies from the cache of upstream answers when the table has no packed answer for q. It is the fast-path version
 // of Server.forward, for cached answers that need no truncation. Its result means the same as that of responder.answer.
-func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st standing) int {
+func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st guardStatus) int {
 	hit, ok := c.s.approved(q, from, &c.own, c.now)
 	if !ok || (hit.Truncated() && !from.tcp && !q.EDNS) {
 		return 0
 	}
-	var f fastpath.Forwarded
+	var f fastpath.UpstreamAnswer
 	f.Records, f.OPT = hit.Message()
 	r, rcode := &c.reply, int(f.Flags()&rcodeMask)
 	r.RA, r.Stale, r.Scope = f.Flags()&fastpath.FlagRA != 0, false, 0

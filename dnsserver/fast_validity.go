@@ -75,9 +75,9 @@ func (m *moment) stamp(d *fastpath.Dependency) uint64 {
 	return m.stamps[slot].present
 }
 
-// listing caches the results of Deps.Datacenters and Deps.Joining. The fast path cannot call those functions, because they may wait
+// datacenterCache caches the results of Deps.Datacenters and Deps.Joining. The fast path cannot call those functions, because they may wait
 // for a server.
-type listing struct {
+type datacenterCache struct {
 	names   []string
 	joining bool
 	stamp   uint64        // incremented when names or joining changes; never 0
@@ -89,7 +89,7 @@ type listing struct {
 const listingLasts = time.Second
 
 // listed returns the cached list of datacenters, or nil if it is missing or expired. clock is the time since f.start.
-func (f *fast) listed(clock time.Duration) *listing {
+func (f *fast) listed(clock time.Duration) *datacenterCache {
 	if l := f.listing.Load(); l != nil && clock-l.at < listingLasts {
 		return l
 	}
@@ -99,7 +99,7 @@ func (f *fast) listed(clock time.Duration) *listing {
 // listDatacenters calls Deps.Datacenters for the slow path, and caches the result for the fast path.
 func (s *Server) listDatacenters() []string {
 	old := s.fast.listing.Load()
-	next := &listing{joining: s.deps.Joining(), stamp: 1}
+	next := &datacenterCache{joining: s.deps.Joining(), stamp: 1}
 	next.names, next.at = s.deps.Datacenters(), s.fast.elapsed(time.Now())
 	if old != nil {
 		next.stamp = old.stamp

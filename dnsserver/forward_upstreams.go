@@ -26,11 +26,11 @@ func (d Direct) ProbeUpstreams(ctx context.Context) ([]recurse.Status, error) {
 // publishUpstreams registers the gauges of the upstreams.
 func (s *Server) publishUpstreams(r *metrics.Registry) {
 	gauges := func(name string, value func(*recurse.Status) (float64, bool)) {
-		r.GaugeSet(name, func() (out []metrics.Reading) {
+		r.GaugeSet(name, func() (out []metrics.GaugeSeries) {
 			all := NewDirect(s).Upstreams(s.ctx)
 			for _, u := range all[:min(len(all), maxUpstreamSeries)] {
 				if v, ok := value(&u); ok {
-					out = append(out, metrics.Reading{Labels: []metrics.Label{{Name: "server", Value: u.Address.String()}}, Value: v})
+					out = append(out, metrics.GaugeSeries{Labels: []metrics.Label{{Name: "server", Value: u.Address.String()}}, Value: v})
 				}
 			}
 			return out

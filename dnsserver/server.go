@@ -117,7 +117,7 @@ type live struct {
 	cfg    Config
 	entry  *entryNetworks
 	zone   *authdns.Zone
-	packed *packed // nil disables the fast path
+	packed *fastState // nil disables the fast path
 	// observer is nil before Open, and if neither query log nor dnstap is configured.
 	observer *observe.Observer
 }

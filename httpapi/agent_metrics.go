@@ -44,7 +44,7 @@ func wantsPrometheus(r *http.Request) bool {
 func (s agentAPI) metricsStream(w http.ResponseWriter, r *http.Request) (any, error) {
 	out := newStream(w, "application/json")
 	if err := out.flush(); err != nil {
-		return edge.Sent{}, nil
+		return edge.SentResponse{}, nil
 	}
 	_ = s.deps.Metrics.Stream(r.Context(), func(sum metrics.Summary) error { // an error means that the client has disconnected
 		line, err := json.Marshal(sum)
@@ -53,5 +53,5 @@ func (s agentAPI) metricsStream(w http.ResponseWriter, r *http.Request) (any, er
 		}
 		return out.write(append(line, '\n'))
 	})
-	return edge.Sent{}, nil
+	return edge.SentResponse{}, nil
 }

@@ -38,7 +38,7 @@ func (s agentAPI) monitor(w http.ResponseWriter, r *http.Request) (any, error) {
 		contentType = "application/json"
 	}
 	streamLog(r, newStream(w, contentType), lines)
-	return edge.Sent{}, nil
+	return edge.SentResponse{}, nil
 }
 
 // streamLog streams log lines until the client disconnects or the agent shuts down. Queued lines

@@ -17,13 +17,13 @@ type Process interface {
 	// Self returns the agent's configuration and state for /v1/agent/self.
 	Self() Self
 	// Reload reads the configuration again and applies it.
-	Reload(ctx context.Context) (Reloaded, error)
+	Reload(ctx context.Context) (ReloadResult, error)
 	// Leave makes the agent leave the cluster and shut down.
 	Leave(ctx context.Context) (LeaveResult, error)
 }
 
-// Reloaded is the response body of /v1/agent/reload.
-type Reloaded struct {
+// ReloadResult is the response body of /v1/agent/reload.
+type ReloadResult struct {
 	Changed     []string // configuration keys whose new values have taken effect
 	NeedRestart []string // keys whose new values take effect at the next start
 }

@@ -62,7 +62,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any) {
 	if len(body) >= gzipFrom && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
 		w.WriteHeader(status)
-		shared, ok := v.(*edge.Encoded)
+		shared, ok := v.(*edge.EncodedResponse)
 		if !ok || pretty {
 			s.compress(w, body)
 			return
@@ -94,7 +94,7 @@ func encode(v any, pretty bool) ([]byte, error) {
 	if raw, ok := v.(edge.Raw); ok {
 		return raw, nil
 	}
-	if shared, ok := v.(*edge.Encoded); ok && !pretty {
+	if shared, ok := v.(*edge.EncodedResponse); ok && !pretty {
 		return shared.MarshalJSON() // json.Marshal would scan and copy the encoded bytes
 	}
 	if !pretty {

@@ -228,7 +228,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			s.fail(w, r, err)
 			return
 		}
-		if _, done := v.(edge.Sent); done {
+		if _, done := v.(edge.SentResponse); done {
 			return
 		}
 		s.answer(w, r, v)

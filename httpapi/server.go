@@ -115,8 +115,8 @@ type Server struct {
 	headers    largeHeaders
 	zips       sync.Pool // pool of *gzip.Writer
 
-	encodedInstances edge.Shared[catalog.Instance]
-	encodedNodes     edge.Shared[catalog.Node]
+	encodedInstances edge.ResponseCache[catalog.Instance]
+	encodedNodes     edge.ResponseCache[catalog.Node]
 	encodedServices  edge.SharedMap[[]string]
 }
 

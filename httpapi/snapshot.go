@@ -65,11 +65,11 @@ func (s snapshotAPI) save(w http.ResponseWriter, r *http.Request) (any, error) {
 	for {
 		n, err := archive.Read(piece)
 		if n > 0 && out.write(piece[:n]) != nil {
-			return edge.Sent{}, nil // the client has disconnected
+			return edge.SentResponse{}, nil // the client has disconnected
 		}
 		switch {
 		case err == io.EOF: // not errors.Is: a wrapped EOF means a truncated archive
-			return edge.Sent{}, nil
+			return edge.SentResponse{}, nil
 		case err != nil:
 			s.log.Error("could not send a complete snapshot to a client, which must request it again",
 				zap.String("from", r.RemoteAddr), zap.Error(err))

@@ -35,7 +35,7 @@ var (
 // such writes, except for writes to local tokens.
 type ACLWrite struct {
 	Target
-	Forwarding
+	ForwardFlag
 	// Restore lets a policy, role or binding rule be created under the ID that the request gives.
 	Restore bool `cbor:",omitempty"`
 }
@@ -58,7 +58,7 @@ type ACLResolveRequest struct {
 }
 
 // ACLResolveReply carries a token's accessor ID, expiry and policies.
-type ACLResolveReply struct{ acl.Resolved }
+type ACLResolveReply struct{ acl.Resolution }
 
 // ACLLacksRequest asks which of the given permissions Target.Token lacks.
 type ACLLacksRequest struct {

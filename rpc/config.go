@@ -23,7 +23,7 @@ type ConfigApplyRequest struct {
 	// CAS, if set, is the ModifyIndex that the entry must currently have. Zero means that the entry
 	// must not exist.
 	CAS *uint64
-	Forwarding
+	ForwardFlag
 	// Restore keeps the IDs of intentions. It needs acl:write.
 	Restore bool `cbor:",omitempty"`
 	// Newer carries the entry instead of Put when older servers must refuse the request; see Guarded.

@@ -235,11 +235,11 @@ func DataChecked(out any) *ReadMeta {
 	return nil
 }
 
-type targeted interface{ target() *Target }
+type targetedRequest interface{ target() *Target }
 
 // TokenOf returns the token of a request, or "".
 func TokenOf(in any) string {
-	if t, ok := in.(targeted); ok {
+	if t, ok := in.(targetedRequest); ok {
 		return t.target().Token
 	}
 	return ""
@@ -249,6 +249,6 @@ func TokenOf(in any) string {
 func WithToken(in any, token string) any {
 	clone := reflect.New(reflect.TypeOf(in).Elem())
 	clone.Elem().Set(reflect.ValueOf(in).Elem())
-	clone.Interface().(targeted).target().Token = token
+	clone.Interface().(targetedRequest).target().Token = token
 	return clone.Interface()
 }

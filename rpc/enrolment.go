@@ -21,7 +21,7 @@ var (
 // InviteRequest creates an invitation. Zero values mean one client agent within an hour.
 type InviteRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	Role      trust.Role
 	Site      string // the name of the new datacenter or branch
 	Node      string // see trust.Invitation
@@ -58,7 +58,7 @@ type RevokeReply struct {
 
 type ReplaceRootRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	Tokens bool // replace the tokens of machines even if no server was revoked
 }
 

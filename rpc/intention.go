@@ -15,7 +15,7 @@ type IntentionApplyRequest struct {
 	Target
 	Op        intention.Op
 	Intention intention.Intention
-	Forwarding
+	ForwardFlag
 }
 
 // IntentionApplyReply carries the intention's legacy ID, if it has one.

@@ -49,7 +49,7 @@ type RevisionGetReply struct {
 // UndoRequest undoes one change. A dry run also checks permissions.
 type UndoRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	ID     history.ID
 	DryRun bool
 	// SkipPreview is set by a caller that has shown a dry run. The reply to the write then lacks the notes on risks. Older servers
@@ -68,7 +68,7 @@ type UndoReply struct {
 // UndoRecordsRequest undoes, in a single write, the changes to a zone's records that match a history.Selection.
 type UndoRecordsRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	Zone   string // a canonical name
 	Author history.Author
 	Since  int64         // in Unix milliseconds

@@ -16,7 +16,7 @@ var (
 // TSIGRequest creates Key, or deletes the key named Key.Name. If a new key has no secret, the leader generates one.
 type TSIGRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	Key dnszone.TSIGKey
 }
 
@@ -43,7 +43,7 @@ type TSIGListReply struct {
 // instead of an ACL token. The message may also be a signed SOA query; see dnszone.UnpackUpdate.
 type ZoneUpdateRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	Message []byte
 }
 

@@ -19,7 +19,7 @@ var (
 // ZoneApplyRequest changes a DNS zone atomically.
 type ZoneApplyRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	// Zone is a canonical name. If it is empty, the server uses the most specific zone that contains the name in the first change.
 	Zone      string
 	Create    bool              // creates the zone if it does not exist
@@ -53,7 +53,7 @@ type ZoneApplyReply struct {
 // ZoneDeleteRequest deletes a DNS zone with all its records.
 type ZoneDeleteRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	Zone string
 	CAS  *uint64
 }

@@ -21,7 +21,7 @@ var ZoneOvertake = Method[ZoneSourceRequest, ZoneApplyReply]{Name: "Zone.Overtak
 // zone's serial (ZoneOvertake).
 type ZoneSourceRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	Zone  string
 	Held  string       // the ID of the transfer to accept
 	Force bool         // detach a zone whose copy may be behind
@@ -32,7 +32,7 @@ type ZoneSourceRequest struct {
 // ask the zone's primaries earlier.
 type ZoneNotifyRequest struct {
 	Target
-	Forwarding
+	ForwardFlag
 	Message []byte
 	From    netip.Addr
 }

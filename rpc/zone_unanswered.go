@@ -39,8 +39,8 @@ type ZoneCause struct {
 	Service string `cbor:",omitempty" json:",omitempty"` // with LacksService
 }
 
-// Unanswered lists the agents in one datacenter that are affected by a cause.
-type Unanswered struct {
+// AffectedAgents lists the agents in one datacenter that are affected by a cause.
+type AffectedAgents struct {
 	ZoneCause
 	Datacenter string
 	Agents     int      // the number of affected agents
@@ -50,12 +50,12 @@ type Unanswered struct {
 
 // UnansweredReply is the reply of GET /v1/internal/dns/unanswered.
 type UnansweredReply struct {
-	Zones    []Unanswered // sorted by zone and datacenter
-	NotAsked []string     // which servers and datacenters have not answered, and why
+	Zones    []AffectedAgents // sorted by zone and datacenter
+	NotAsked []string         // which servers and datacenters have not answered, and why
 }
 
 // Problem says which agents do not answer the zone, and why.
-func (u *Unanswered) Problem() string {
+func (u *AffectedAgents) Problem() string {
 	who := strings.Join(u.Nodes, ", ")
 	switch more := u.Agents - len(u.Nodes); {
 	case who == "":

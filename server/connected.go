@@ -53,10 +53,10 @@ func (s *Server) operatorDisconnected(ctx context.Context, in *rpc.DisconnectedR
 // reports such agents.
 func (s *Server) publishDisconnected(r *metrics.Registry, dc metrics.Label) {
 	r.OnCollect(func() { r.Gauge(metrics.DisconnectedAgents, dc).Set(float64(len(s.deps.Disconnected()))) })
-	r.GaugeSet(metrics.DisconnectedAgent, func() (out []metrics.Reading) {
+	r.GaugeSet(metrics.DisconnectedAgent, func() (out []metrics.GaugeSeries) {
 		all := s.deps.Disconnected()
 		for _, a := range all[:min(len(all), maxDisconnectedSeries)] {
-			out = append(out, metrics.Reading{Labels: []metrics.Label{dc, {Name: "node", Value: a.Node}}, Value: 1})
+			out = append(out, metrics.GaugeSeries{Labels: []metrics.Label{dc, {Name: "node", Value: a.Node}}, Value: 1})
 		}
 		return out
 	})

@@ -16,7 +16,7 @@ import (
 type followedServer struct{ *Server }
 
 // Serve returns a Caller that answers reads from f, authorizing them with local ACL tokens.
-func (s *Server) Serve(f backend.Followed) rpc.Caller {
+func (s *Server) Serve(f backend.FollowedCatalog) rpc.Caller {
 	there := &Server{Backend: s.Following(f), deps: s.deps}
 	backend.Handle(there.Backend, rpc.CatalogDatacenters, there.catalogDatacenters)
 	backend.Handle(there.Backend, rpc.CatalogNodes, there.catalogNodes)

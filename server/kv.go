@@ -145,7 +145,7 @@ func (s *Server) txnApply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnRepl
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()
 	results, err := s.Store.Transact(ctx, ops)
-	if failed, ok := errors.AsType[kv.Failed](err); ok {
+	if failed, ok := errors.AsType[kv.TxnError](err); ok {
 		return &rpc.TxnReply{Errors: failed}, nil
 	}
 	return &rpc.TxnReply{Results: authz.Readable(v.Filter, results, v.Result)}, err
@@ -171,7 +171,7 @@ func (s *Server) txnRead(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnR
 		}
 		out.Results, err = s.Store.State().Keys().Read(ops)
 		out.Results = authz.Readable(v, out.Results, v.Result)
-		if failed, ok := errors.AsType[kv.Failed](err); ok {
+		if failed, ok := errors.AsType[kv.TxnError](err); ok {
 			out.Errors, err = failed, nil
 		}
 		return 0, err

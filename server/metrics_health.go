@@ -11,7 +11,7 @@ const maxReported = 2500
 
 // publishHealth registers the gauges that count each service's instances by status. Only the leader reports them.
 func (s *Server) publishHealth(r *metrics.Registry, dc metrics.Label) {
-	r.GaugeSet(metrics.HealthInstances, func() []metrics.Reading {
+	r.GaugeSet(metrics.HealthInstances, func() []metrics.GaugeSeries {
 		omitted := r.Gauge(metrics.HealthOmitted, dc)
 		if !s.Store.IsLeader() {
 			omitted.Unset()
@@ -25,7 +25,7 @@ func (s *Server) publishHealth(r *metrics.Registry, dc metrics.Label) {
 
 // healthReadings returns the health series of the services. The argument most limits the number of services. Services that are down
 // come first, then services with a warning or critical instance.
-func healthReadings(all []*summary.Item, dc metrics.Label, most int) (out []metrics.Reading) {
+func healthReadings(all []*summary.Item, dc metrics.Label, most int) (out []metrics.GaugeSeries) {
 	var ranks [3][]*summary.Item
 	for _, it := range all {
 		rank := 2
@@ -41,7 +41,7 @@ func healthReadings(all []*summary.Item, dc metrics.Label, most int) (out []metr
 		most -= len(list)
 		for _, it := range list {
 			add := func(status catalog.Status, n int) {
-				out = append(out, metrics.Reading{
+				out = append(out, metrics.GaugeSeries{
 					Labels: []metrics.Label{dc, {Name: "service", Value: it.Name}, {Name: "status", Value: string(status)}}, Value: float64(n),
 				})
 			}

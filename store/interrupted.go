@@ -33,7 +33,7 @@ func (s *Store) announceRestore(ctx context.Context, n *node, st *state.State, i
 	if s.readSharedLevel() < capability.Continuity {
 		return nil
 	}
-	r := &state.Restoring{Epoch: st.Cluster().Epoch, Index: index, Serials: st.ZoneMarks(), Attempt: 1}
+	r := &state.PendingRestore{Epoch: st.Cluster().Epoch, Index: index, Serials: st.ZoneMarks(), Attempt: 1}
 	if former := s.state.Cluster().Restoring; former != nil {
 		r.Attempt += former.Attempt
 	}
@@ -58,7 +58,7 @@ func (s *Store) withdrawRestore(ctx context.Context) {
 }
 
 func (s *Store) clearRestoring(ctx context.Context) error {
-	_, _, err := s.applyAtLeast(ctx, capability.Continuity, fsm.TypeCluster, fsm.InitCluster{Restoring: &state.Restoring{}})
+	_, _, err := s.applyAtLeast(ctx, capability.Continuity, fsm.TypeCluster, fsm.InitCluster{Restoring: &state.PendingRestore{}})
 	return err
 }
 
@@ -81,7 +81,7 @@ func (s *Store) undoRestore(ctx context.Context, n *node) error {
 	return nil
 }
 
-func (s *Store) restoreOwnState(ctx context.Context, n *node, lost *state.Restoring) error {
+func (s *Store) restoreOwnState(ctx context.Context, n *node, lost *state.PendingRestore) error {
 	s.writes.Lock() // block writes: any made after the state is copied would be acknowledged and then lost
 	defer s.writes.Unlock()
 	if err := s.await(ctx, n, n.Barrier(0)); err != nil {

@@ -76,7 +76,7 @@ func (s *Store) DestroySessions(ctx context.Context, ids ...string) error {
 	return err
 }
 
-// Transact applies a transaction. The error is kv.Failed if one of its operations failed.
+// Transact applies a transaction. The error is kv.TxnError if one of its operations failed.
 func (s *Store) Transact(ctx context.Context, ops []kv.Op) ([]kv.Result, error) {
 	v, _, err := Apply(ctx, s, fsm.TypeTxn, &fsm.Transaction{Ops: ops})
 	if err != nil {

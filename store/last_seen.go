@@ -13,8 +13,8 @@ import (
 	"consul.internal/internal/durable"
 )
 
-// lastSeen is the on-disk record of when a server last ran as a member of its cluster.
-type lastSeen struct {
+// lastSeenRecord is the on-disk record of when a server last ran as a member of its cluster.
+type lastSeenRecord struct {
 	LastSeenUnix int64 `json:"last_seen_unix"`
 }
 
@@ -26,7 +26,7 @@ func (s *Store) lastSeenPath() string { return filepath.Join(s.cfg.DataDir, "ser
 
 // downtime returns the time since lastSeen, or 0 if the record is missing or unusable.
 func (s *Store) downtime() time.Duration {
-	var seen lastSeen
+	var seen lastSeenRecord
 	text, err := os.ReadFile(s.lastSeenPath())
 	if err == nil {
 		err = json.Unmarshal(text, &seen)
@@ -46,7 +46,7 @@ func (s *Store) saveLastSeen() {
 	tick := time.NewTicker(lastSeenInterval)
 	defer tick.Stop()
 	for s.ctx.Err() == nil {
-		text, err := json.Marshal(lastSeen{time.Now().Unix()})
+		text, err := json.Marshal(lastSeenRecord{time.Now().Unix()})
 		if err == nil {
 			err = durable.WriteFile(s.lastSeenPath(), text)
 		}

@@ -34,7 +34,7 @@ func (m *Mirror) keepHidden(e *Event) {
 		return
 	}
 	old, now := listOf(known.document), listOf(nextDocument(nil, e))
-	var all []dnszone.Listed
+	var all []dnszone.ListEntry
 	if now != nil {
 		all = slices.Concat(now.Zones, now.Forwarded)
 	}

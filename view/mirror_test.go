@@ -567,7 +567,7 @@ func TestMirrorWaitService(t *testing.T) {
 	})
 }
 
-func newSaved(t *testing.T, path string) *saved.Saved {
+func newSaved(t *testing.T, path string) *saved.Store {
 	t.Helper()
 	s, err := saved.New(saved.DefaultConfig(path), zaptest.NewLogger(t))
 	if err != nil {

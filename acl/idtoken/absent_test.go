@@ -16,7 +16,7 @@ func TestAbsentClaims(t *testing.T) {
 		"ListClaimMappings": map[string]string{"g": "g"},
 	})
 	jwts := [4]map[string]any{{}, {"x": nil, "g": nil}, {"x": "", "g": []any{}}, {"x": "a", "g": []any{"a"}}}
-	var proven [4]*acl.Proven
+	var proven [4]*acl.VerifiedIdentity
 	for i, claims := range jwts {
 		claims["exp"] = time.Now().Unix() + 60
 		var err error

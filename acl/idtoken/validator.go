@@ -48,8 +48,8 @@ func New(cfg *Config) (*Validator, error) {
 
 // Sample returns a placeholder identity with every mapped value set, for validating binding
 // rules.
-func (v *Validator) Sample() *acl.Proven {
-	p := &acl.Proven{Value: map[string]string{}}
+func (v *Validator) Sample() *acl.VerifiedIdentity {
+	p := &acl.VerifiedIdentity{Value: map[string]string{}}
 	for _, name := range v.cfg.ClaimMappings {
 		p.Value[name] = "a"
 	}
@@ -74,7 +74,7 @@ func (v *Validator) Reach(ctx context.Context) error {
 }
 
 // Prove verifies a token and returns the identity it asserts.
-func (v *Validator) Prove(ctx context.Context, text string) (*acl.Proven, error) {
+func (v *Validator) Prove(ctx context.Context, text string) (*acl.VerifiedIdentity, error) {
 	switch {
 	case text == "":
 		return nil, errors.New("missing jwt")
@@ -150,8 +150,8 @@ func latest(a, b *jwt.NumericDate) time.Time {
 }
 
 // mapClaims builds an identity by applying ClaimMappings and ListClaimMappings to the claims.
-func (v *Validator) mapClaims(all map[string]any) (*acl.Proven, error) {
-	p := &acl.Proven{Value: map[string]string{}, List: map[string][]string{}}
+func (v *Validator) mapClaims(all map[string]any) (*acl.VerifiedIdentity, error) {
+	p := &acl.VerifiedIdentity{Value: map[string]string{}, List: map[string][]string{}}
 	for claim, name := range v.cfg.ClaimMappings {
 		found := claimAt(all, claim)
 		if found == nil {

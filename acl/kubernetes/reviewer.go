@@ -78,12 +78,12 @@ func New(config map[string]any) (*Reviewer, error) {
 }
 
 // Sample returns a placeholder identity with all fields set, for validating binding rules.
-func (r *Reviewer) Sample() *acl.Proven {
-	return &acl.Proven{ServiceAccount: &acl.ServiceAccount{Namespace: "a", Name: "a", UID: "a"}}
+func (r *Reviewer) Sample() *acl.VerifiedIdentity {
+	return &acl.VerifiedIdentity{ServiceAccount: &acl.ServiceAccount{Namespace: "a", Name: "a", UID: "a"}}
 }
 
 // Prove returns the service account that a token belongs to.
-func (r *Reviewer) Prove(ctx context.Context, token string) (*acl.Proven, error) {
+func (r *Reviewer) Prove(ctx context.Context, token string) (*acl.VerifiedIdentity, error) {
 	switch {
 	case token == "":
 		return nil, errors.New("missing Kubernetes service account token: give it as the bearer token of the login")
@@ -108,7 +108,7 @@ func (r *Reviewer) Prove(ctx context.Context, token string) (*acl.Proven, error)
 	if err != nil {
 		return nil, err
 	}
-	return &acl.Proven{ServiceAccount: account}, nil
+	return &acl.VerifiedIdentity{ServiceAccount: account}, nil
 }
 
 // tokenReview is the subset of an authentication.k8s.io/v1 TokenReview that this package uses.

@@ -38,7 +38,7 @@ func (s settings) duration(name string) (time.Duration, error) {
 
 // checks returns the checks that the settings in values define for the service at e. Network checks always connect to e; no setting
 // can change the address.
-func (r *reading) checks(values settings, e endpoint) ([]definition.Check, error) {
+func (r *converter) checks(values settings, e endpoint) ([]definition.Check, error) {
 	all, err := r.probes(values, e)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (r *reading) checks(values settings, e endpoint) ([]definition.Check, error
 }
 
 // probes returns the checks that connect to the service.
-func (r *reading) probes(values settings, e endpoint) (all []definition.Check, err error) {
+func (r *converter) probes(values settings, e endpoint) (all []definition.Check, err error) {
 	addr := e.at.String()
 	for _, scheme := range []string{"HTTP", "HTTPS"} {
 		path := values.take(scheme)
@@ -125,7 +125,7 @@ func (r *reading) probes(values settings, e endpoint) (all []definition.Check, e
 	return all, nil
 }
 
-func (r *reading) atLeast(name string, d time.Duration) time.Duration {
+func (r *converter) atLeast(name string, d time.Duration) time.Duration {
 	if d < checks.MinInterval {
 		r.notef("SERVICE_CHECK_%s is raised to %v", name, checks.MinInterval)
 	}

@@ -34,7 +34,7 @@ func parsePort(text string) uint16 {
 }
 
 // endpoints returns the ports of the container at which it offers services, sorted.
-func (r *reading) endpoints() ([]endpoint, error) {
+func (r *converter) endpoints() ([]endpoint, error) {
 	c, err := r.container.network()
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func declared(c *container, values settings) settings {
 
 // exposed returns an endpoint at addr for each port that the container declares. If it declares no ports, exposed uses the ports of
 // owner, the container whose network namespace it shares.
-func (r *reading) exposed(owner *container, addr netip.Addr, hosts bool) (all []endpoint) {
+func (r *converter) exposed(owner *container, addr netip.Addr, hosts bool) (all []endpoint) {
 	specs := declared(r.container, r.values)
 	if len(specs) == 0 {
 		specs = declared(owner, nil)
@@ -103,7 +103,7 @@ func (r *reading) exposed(owner *container, addr netip.Addr, hosts bool) (all []
 
 // published returns an endpoint for each port that owner publishes on the host. owner is the container that owns the network
 // namespace. If r.container only shares that namespace and declares its own ports, the result is limited to those ports.
-func (r *reading) published(owner *container) (all []endpoint) {
+func (r *converter) published(owner *container) (all []endpoint) {
 	ports, own := owner.NetworkSettings.Ports, map[string]bool{}
 	if owner != r.container {
 		for spec := range declared(r.container, r.values) {
@@ -132,7 +132,7 @@ func (r *reading) published(owner *container) (all []endpoint) {
 
 // reach returns the address at which clients reach a published port, and a rank for choosing among bindings. A higher rank is
 // better, and 0 means that the binding is invalid.
-func (r *reading) reach(b binding) (at netip.AddrPort, rank int) {
+func (r *converter) reach(b binding) (at netip.AddrPort, rank int) {
 	port := parsePort(b.HostPort)
 	addr, err := netip.ParseAddr(cmp.Or(b.HostIP, r.cfg.Address.String()))
 	switch {

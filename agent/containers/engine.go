@@ -63,14 +63,14 @@ func (e engine) read(ctx context.Context, path string, into any) error {
 	return nil
 }
 
-// listed is a container in the engine's list.
-type listed struct {
+// listEntry is a container in the engine's list.
+type listEntry struct {
 	ID    string
 	Names []string
 }
 
 // list returns the running containers.
-func (e engine) list(ctx context.Context) (all []listed, err error) {
+func (e engine) list(ctx context.Context) (all []listEntry, err error) {
 	err = e.read(ctx, "/containers/json", &all)
 	switch {
 	case err != nil:

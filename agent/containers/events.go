@@ -114,7 +114,7 @@ func (s *Source) note(e *event, past bool) {
 		if !matters || len(s.known) >= 2*maxContainers || len(e.Actor.ID) > maxEventID {
 			return
 		}
-		k = &known{listed: listed{ID: e.Actor.ID}}
+		k = &cacheEntry{listEntry: listEntry{ID: e.Actor.ID}}
 		s.known[k.ID] = k
 	}
 	k.expires = time.Time{}

@@ -77,7 +77,7 @@ func TestUnknownImage(t *testing.T) {
 }
 
 func TestImagesAreBounded(t *testing.T) {
-	s := &Source{known: map[string]*known{"a": {image: "0"}}}
+	s := &Source{known: map[string]*cacheEntry{"a": {image: "0"}}}
 	for i := range 2 * maxImages {
 		s.remember(&image{ID: fmt.Sprint(i)})
 	}

@@ -33,7 +33,7 @@ func (l *life) noteHealth(status string) {
 
 // noteLife updates k.life from the inspected container c. It also replaces the health status "starting" in c with the last known
 // result, because Docker 25 and later report "starting" again after a live restore.
-func (k *known) noteLife(c *container) {
+func (k *cacheEntry) noteLife(c *container) {
 	if !k.life.Started.Equal(c.State.StartedAt) {
 		k.life = life{Started: c.State.StartedAt}
 	}
@@ -47,7 +47,7 @@ func (k *known) noteLife(c *container) {
 
 // noteSignal records that the container was sent a signal. All signals are recorded, because the container's stop signal is unknown
 // until it has been inspected.
-func (k *known) noteSignal(signal string, at time.Time) {
+func (k *cacheEntry) noteSignal(signal string, at time.Time) {
 	if n, err := strconv.Atoi(signal); err != nil || n < 1 || n > maxSignal || strconv.Itoa(n) != signal {
 		return
 	}
@@ -60,7 +60,7 @@ func (k *known) noteSignal(signal string, at time.Time) {
 
 // noteStop sets k.life.Stopped if the container has received its stop signal or SIGKILL. Stopped stays set until the next start. It
 // cannot expire with the stop timeout, because events do not reveal a custom timeout such as "docker stop -t 150".
-func (k *known) noteStop() {
+func (k *cacheEntry) noteStop() {
 	if k.life.StopSignal == "" || !k.life.Stopped.IsZero() {
 		return
 	}

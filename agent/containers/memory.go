@@ -39,7 +39,7 @@ func (s *Source) load() {
 	}
 	s.images = slices.DeleteFunc(m.Images, func(im *image) bool { return im == nil })
 	for id, l := range m.Lives {
-		s.known[id] = &known{listed: listed{ID: id}, life: l}
+		s.known[id] = &cacheEntry{listEntry: listEntry{ID: id}, life: l}
 	}
 }
 

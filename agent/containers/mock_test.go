@@ -145,9 +145,9 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (m *mock) answer(path []string) any {
-	all := []listed{}
+	all := []listEntry{}
 	for _, c := range m.containers {
-		all = append(all, listed{c.ID, []string{c.Name}})
+		all = append(all, listEntry{c.ID, []string{c.Name}})
 		switch {
 		case len(path) == 3 && path[1] == c.ID:
 			m.inspected++

@@ -22,8 +22,8 @@ const (
 	maxNotes = 3
 )
 
-// reading holds the state for converting one container to service instances. It does no I/O.
-type reading struct {
+// converter holds the state for converting one container to service instances. It does no I/O.
+type converter struct {
 	cfg       *Config
 	container *container
 	values    settings // effective settings, from the container and its image
@@ -33,7 +33,7 @@ type reading struct {
 // instances returns the service instances of a container. The error describes skipped ports and unused settings, and the instances
 // are valid even if it is non-nil. The error quotes names, but no other setting values.
 func instances(cfg *Config, c *container) ([]*agent.ContainerInstance, error) {
-	r := &reading{cfg: cfg, container: c, values: settings{}}
+	r := &converter{cfg: cfg, container: c, values: settings{}}
 	var out []*agent.ContainerInstance
 	for _, s := range r.services() {
 		in := &agent.ContainerInstance{ContainerID: c.ID, ContainerName: c.name(), Service: s}
@@ -65,13 +65,13 @@ func health(status string) (catalog.Status, string) {
 	return catalog.Critical, "The engine reports that the container is not healthy"
 }
 
-func (r *reading) notef(format string, args ...any) {
+func (r *converter) notef(format string, args ...any) {
 	if note := fmt.Sprintf(format, args...); !slices.Contains(r.notes, note) {
 		r.notes = append(r.notes, note)
 	}
 }
 
-func (r *reading) services() (out []*definition.Service) {
+func (r *converter) services() (out []*definition.Service) {
 	own, inherited, withinLimits := r.container.settings()
 	for key, value := range inherited {
 		switch _, name := split(key); {
@@ -132,9 +132,9 @@ func (r *reading) services() (out []*definition.Service) {
 
 // takesImageName reports whether services without a SERVICE_NAME are named after the image. This never applies to a container that
 // shares another container's network.
-func (r *reading) takesImageName() bool { return r.cfg.Unnamed && r.container.sharedWith() == "" }
+func (r *converter) takesImageName() bool { return r.cfg.Unnamed && r.container.sharedWith() == "" }
 
-func (r *reading) noteUnknownImage() {
+func (r *converter) noteUnknownImage() {
 	remedy := "check that the agent may GET /images/ID/json"
 	if errors.Is(r.container.origin.err, errImageGone) {
 		remedy = "create the container anew, or set containers.image_names"
@@ -143,7 +143,7 @@ func (r *reading) noteUnknownImage() {
 }
 
 // notePorts reports settings for ports that the container does not have.
-func (r *reading) notePorts(own settings, endpoints []endpoint) {
+func (r *converter) notePorts(own settings, endpoints []endpoint) {
 	for _, key := range own.sorted() {
 		switch port, name := split(key); {
 		case port == "":
@@ -159,7 +159,7 @@ func (r *reading) notePorts(own settings, endpoints []endpoint) {
 
 // nameAt returns the service name for e, or "" if the port is unnamed or ignored. several is true if the container has more than
 // one endpoint.
-func (r *reading) nameAt(e endpoint, several bool) string {
+func (r *converter) nameAt(e endpoint, several bool) string {
 	if r.values.ignores(e.port) {
 		return ""
 	}
@@ -174,7 +174,7 @@ func (r *reading) nameAt(e endpoint, several bool) string {
 }
 
 // service builds and validates the service definition for e.
-func (r *reading) service(name string, e endpoint, several bool) (*definition.Service, error) {
+func (r *converter) service(name string, e endpoint, several bool) (*definition.Service, error) {
 	values := r.values.forPort(e.port)
 	s := &definition.Service{Name: name, ID: values["ID"], Tags: taglist.Split(values["TAGS"]), Port: int(e.at.Port())}
 	switch {
@@ -211,7 +211,7 @@ func imageName(image string) string {
 }
 
 // meta returns the service metadata, which consists of the SERVICE_ labels with no predefined meaning.
-func (r *reading) meta(values settings) (meta map[string]string) {
+func (r *converter) meta(values settings) (meta map[string]string) {
 	for _, name := range values.sorted() {
 		if !isMeta(name) {
 			continue

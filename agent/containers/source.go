@@ -33,19 +33,19 @@ type Source struct {
 	wg     sync.WaitGroup
 
 	mu     sync.Mutex
-	known  map[string]*known // by ID; containers from the last listing and from later events
-	images []*image          // oldest first
+	known  map[string]*cacheEntry // by ID; containers from the last listing and from later events
+	images []*image               // oldest first
 
 	saved   []byte // the content of Config.File; nil before Open
 	unsaved bool   // the last write of Config.File failed
 }
 
-// known is the cached state of a container. An inspection takes milliseconds in Podman, so its result is reused until it expires or
+// cacheEntry is the cached state of a container. An inspection takes milliseconds in Podman, so its result is reused until it expires or
 // an event mentions the container.
-type known struct {
-	listed
-	running  *running // nil if the container is not running or was never inspected
-	err      error    // non-nil if the last inspection failed
+type cacheEntry struct {
+	listEntry
+	running  *inspection // nil if the container is not running or was never inspected
+	err      error       // non-nil if the last inspection failed
 	failures int
 	expires  time.Time // when the container must be inspected again
 	settles  time.Time // an inspection before this time may miss the latest health status
@@ -55,8 +55,8 @@ type known struct {
 	report   report
 }
 
-// running is the result of inspecting a running container. It omits the container's environment.
-type running struct {
+// inspection is the result of inspecting a running container. It omits the container's environment.
+type inspection struct {
 	id, name    string
 	started     time.Time
 	owners      []string // IDs of the containers whose network this container shares
@@ -69,7 +69,7 @@ type running struct {
 // New returns a Source. Call Open to start it.
 func New(cfg Config, deps Deps) *Source {
 	s := &Source{cfg: cfg, engine: newEngine(cfg.Socket, deps), target: deps.Target, log: deps.Logger}
-	s.stop, s.known = func() {}, map[string]*known{}
+	s.stop, s.known = func() {}, map[string]*cacheEntry{}
 	s.loop = reconcile.New(
 		reconcile.Config{Source: "the container engine at " + cfg.Socket, Every: compareEvery, Gap: compareGap, Timeout: compareTimeout},
 		reconcile.Deps[string, *agent.ContainerInstance]{
@@ -127,19 +127,19 @@ func (s *Source) list(ctx context.Context) (list, error) {
 
 // track replaces s.known with the listed containers. It returns a closed channel of the containers that need an inspection, with
 // new containers first.
-func (s *Source) track(all []listed) <-chan *known {
+func (s *Source) track(all []listEntry) <-chan *cacheEntry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next, due := make(map[string]*known, len(all)), make(chan *known, len(all))
+	next, due := make(map[string]*cacheEntry, len(all)), make(chan *cacheEntry, len(all))
 	defer close(due)
-	var old []*known
+	var old []*cacheEntry
 	for _, l := range all {
 		k := s.known[l.ID]
 		switch {
 		case next[l.ID] != nil:
 			continue
 		case k == nil:
-			k = &known{listed: l}
+			k = &cacheEntry{listEntry: l}
 			due <- k
 		case !time.Now().Before(k.expires):
 			old = append(old, k)
@@ -155,7 +155,7 @@ func (s *Source) track(all []listed) <-chan *known {
 }
 
 // inspect refreshes k from the engine. On failure it keeps the previous result and schedules a retry.
-func (s *Source) inspect(ctx context.Context, k *known) {
+func (s *Source) inspect(ctx context.Context, k *cacheEntry) {
 	s.mu.Lock()
 	k.expires = time.Now().Add(compareEvery) // set first, so that an event during the request can expire k again
 	if time.Now().Before(k.settles) {
@@ -187,7 +187,7 @@ func (s *Source) inspect(ctx context.Context, k *known) {
 
 // read inspects a container, its image and the containers whose network it shares, and builds its service instances. It returns nil
 // if the container is not running.
-func (s *Source) read(ctx context.Context, k *known) (*running, error) {
+func (s *Source) read(ctx context.Context, k *cacheEntry) (*inspection, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	c, err := s.engine.inspect(ctx, k.ID)
@@ -207,7 +207,7 @@ func (s *Source) read(ctx context.Context, k *known) (*running, error) {
 		}
 	}
 	c.origin = s.originOf(ctx, c)
-	r := &running{id: k.ID, name: c.name(), started: c.State.StartedAt, stopTimeout: c.stopTimeout()}
+	r := &inspection{id: k.ID, name: c.name(), started: c.State.StartedAt, stopTimeout: c.stopTimeout()}
 	r.awaitsImage = c.origin.err != nil && !errors.Is(c.origin.err, errImageGone)
 	for _, owner := range c.owners {
 		r.owners = append(r.owners, owner.ID)
@@ -217,10 +217,10 @@ func (s *Source) read(ctx context.Context, k *known) (*running, error) {
 }
 
 // out reports whether the container is out of service: events show that it has exited, is paused or has received its stop signal.
-func (k *known) out() bool { return !k.life.Stopped.IsZero() || k.report.ended || k.report.paused }
+func (k *cacheEntry) out() bool { return !k.life.Stopped.IsZero() || k.report.ended || k.report.paused }
 
 // survivesStop reports whether a container with services is still running long after its stop signal.
-func (k *known) survivesStop() bool {
+func (k *cacheEntry) survivesStop() bool {
 	if k.running == nil || len(k.running.instances) == 0 || k.life.Stopped.IsZero() {
 		return false
 	}
@@ -237,7 +237,7 @@ func (s *Source) wanted() list {
 		Wanted: map[string]*agent.ContainerInstance{}, Problems: map[string]error{},
 		Keep: func(_ string, in *agent.ContainerInstance) bool { return unread[in.ContainerID] },
 	}
-	var serving []*running
+	var serving []*inspection
 	for id, k := range s.known {
 		if k.err != nil {
 			name := strings.TrimPrefix(append(k.Names, id)[0], "/")
@@ -257,7 +257,7 @@ func (s *Source) wanted() list {
 	if retry < compareEvery {
 		s.retry.Reset(retry)
 	}
-	slices.SortFunc(serving, func(a, b *running) int { return cmp.Or(a.started.Compare(b.started), strings.Compare(a.id, b.id)) })
+	slices.SortFunc(serving, func(a, b *inspection) int { return cmp.Or(a.started.Compare(b.started), strings.Compare(a.id, b.id)) })
 	byID := map[string]*agent.ContainerInstance{} // the catalog ignores the case of IDs
 	for _, c := range serving {
 		problem := c.problem

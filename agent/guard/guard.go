@@ -70,7 +70,7 @@ func New(cfg Config, deps Deps) (*Guard, error) {
 	if deps.Server != nil {
 		return g, nil
 	}
-	g.cache, err = acl.NewResolver(cfg.Resolver, func(ctx context.Context, secret string) (*acl.Resolved, error) {
+	g.cache, err = acl.NewResolver(cfg.Resolver, func(ctx context.Context, secret string) (*acl.Resolution, error) {
 		return tokens.Resolve(ctx, deps.Caller, secret)
 	})
 	if err != nil {

@@ -27,7 +27,7 @@ func (r rulesOf) Call(_ context.Context, _ string, in, out any) error {
 	if !known {
 		return acl.ErrNoToken()
 	}
-	out.(*rpc.ACLResolveReply).Resolved = acl.Resolved{
+	out.(*rpc.ACLResolveReply).Resolution = acl.Resolution{
 		Accessor: strings.ToUpper(secret), Policies: []*acl.Policy{{ID: secret, Rules: rules}},
 		Global: secret != "local",
 	}

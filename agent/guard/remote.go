@@ -42,7 +42,7 @@ func (g *Guard) cacheFor(datacenter string) (*acl.Resolver, error) {
 	}
 	cfg := g.cfg.Resolver
 	cfg.Datacenter, cfg.DefaultAllow = datacenter, g.allow.Load()
-	cache, err := acl.NewResolver(cfg, func(ctx context.Context, secret string) (*acl.Resolved, error) {
+	cache, err := acl.NewResolver(cfg, func(ctx context.Context, secret string) (*acl.Resolution, error) {
 		said, err := tokens.Resolve(ctx, g.deps.Caller, secret)
 		if err == nil && !said.Global && !borrows(said, secret, datacenter) {
 			return nil, acl.ErrNoToken()
@@ -56,7 +56,7 @@ func (g *Guard) cacheFor(datacenter string) (*acl.Resolver, error) {
 }
 
 // borrows reports whether a local token belongs to a machine and may read all names of a remote datacenter.
-func borrows(said *acl.Resolved, secret, datacenter string) bool {
+func borrows(said *acl.Resolution, secret, datacenter string) bool {
 	rights, err := acl.Grants{Policies: said.Policies}.Authorizer(datacenter, acl.Options{})
 	if err != nil || !trust.IsMachineToken(said.Accessor, secret) {
 		return false

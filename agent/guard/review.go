@@ -53,7 +53,7 @@ func (g *Guard) Review(ctx context.Context) (*acl.Review, error) {
 		Node: c.Node, Datacenter: c.Datacenter, PrimaryDatacenter: primary, Server: c.Server,
 		DefaultAllow: g.allow.Load(), Persistent: c.Persistent, Duties: g.tokenUses(primary), EnrolledToken: c.EnrolledToken,
 	}
-	resolved := map[string]*acl.Resolved{} // keyed by secret; nil for an invalid token
+	resolved := map[string]*acl.Resolution{} // keyed by secret; nil for an invalid token
 	for i := range out.Duties {
 		use := &out.Duties[i]
 		token, asked := resolved[use.Secret]

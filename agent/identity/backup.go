@@ -70,7 +70,7 @@ func (b *backupReader) add(record snapfile.Record) error {
 func (b *backupReader) addObject(o *generic.Object) error {
 	switch o.Kind {
 	case trust.KindLedger:
-		return json.Unmarshal(o.Value, &b.Stored)
+		return json.Unmarshal(o.Value, &b.StoredLedger)
 	case trust.KindInvitations:
 		b.Invitations = append(b.Invitations, o.Name)
 	case trust.KindMachines, trust.KindRevoked:

@@ -7,7 +7,7 @@ import (
 )
 
 // Config returns the HCL that a new machine needs in addition to its addresses. It contains no secrets. dir is the machine's identity_dir.
-func (e *Enrolled) Config(dir string) string {
+func (e *EnrolResult) Config(dir string) string {
 	self := &e.Identity.Self
 	var b strings.Builder
 	set := func(key, value string) { fmt.Fprintf(&b, "%-18s = %s\n", key, value) }

@@ -59,8 +59,8 @@ type Application struct {
 	LAN []string
 }
 
-// Enrolled is the result of an enrolment.
-type Enrolled struct {
+// EnrolResult is the result of an enrolment.
+type EnrolResult struct {
 	Identity *trust.Identity
 	Primary  string
 	// FoundsSite is set for the first server of a site. Join lists addresses in the WAN pool if it is set, and in the LAN pool otherwise.
@@ -71,7 +71,7 @@ type Enrolled struct {
 
 // Enrol tries each server of the invitation once. An error of the kind fault.Denied, fault.Invalid or fault.Conflict is a final
 // refusal. After any other error the servers may have recorded the machine, and the call can be repeated.
-func Enrol(ctx context.Context, dial Dial, a Application) (*Enrolled, error) {
+func Enrol(ctx context.Context, dial Dial, a Application) (*EnrolResult, error) {
 	id := &trust.Identity{Key: a.Key}
 	var failure error
 	for _, addr := range a.Code.Servers {
@@ -101,13 +101,13 @@ func IsRefusal(err error) bool {
 var errOtherServer = errors.New("it is not a server that the invitation names, so the secret was not sent: " +
 	"the invitation is from another cluster, or something intercepts the connection")
 
-func (a Application) complete(id *trust.Identity, out *enroll.Answer) *Enrolled {
+func (a Application) complete(id *trust.Identity, out *enroll.Answer) *EnrolResult {
 	site := out.Machine.Site
 	id.Self, id.Chain, id.Ledger = out.Machine, out.Chain, out.Ledger
 	id.TakeSecrets(out.Secrets)
 	id.Contacts = map[string][]string{a.Code.Datacenter: a.Code.Servers}
 	maps.Copy(id.Contacts, out.HubContacts)
-	e := &Enrolled{Identity: id, Primary: out.Primary, FoundsSite: site.Datacenter != a.Code.Datacenter, Join: out.Gossip, Hubs: out.Hubs}
+	e := &EnrolResult{Identity: id, Primary: out.Primary, FoundsSite: site.Datacenter != a.Code.Datacenter, Join: out.Gossip, Hubs: out.Hubs}
 	if !e.FoundsSite {
 		return e
 	}

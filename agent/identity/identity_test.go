@@ -19,7 +19,7 @@ import (
 // savedServer returns the identity_dir of a first server.
 func savedServer(t *testing.T) string {
 	dir := filepath.Join(t.TempDir(), "identity")
-	id, err := trust.Found(trust.Founding{Name: "fra1", Datacenter: "fra", Domain: "consul"}, time.Now())
+	id, err := trust.Found(trust.Founder{Name: "fra1", Datacenter: "fra", Domain: "consul"}, time.Now())
 	if err == nil {
 		err = Save(dir, id)
 	}

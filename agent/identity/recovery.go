@@ -39,7 +39,7 @@ type Recovery struct {
 }
 
 // Recover returns the first server of the rebuilt site. The error has the kind fault.Conflict if a former server answers.
-func Recover(ctx context.Context, r Recovery) (*Enrolled, error) {
+func Recover(ctx context.Context, r Recovery) (*EnrolResult, error) {
 	// This identity is used only for inquiries. It has the latest epoch, so that no site mistakes it for a former server.
 	asking, err := trust.Recover(r.Backup, trust.Recovery{Name: r.Name, Seen: trust.MaxEpoch}, time.Now())
 	if err != nil {
@@ -60,9 +60,9 @@ func Recover(ctx context.Context, r Recovery) (*Enrolled, error) {
 }
 
 // placeInFederation adds what a snapshot lacks: the primary datacenter, and how to reach the other sites.
-func (r Recovery) placeInFederation(id *trust.Identity) (*Enrolled, error) {
+func (r Recovery) placeInFederation(id *trust.Identity) (*EnrolResult, error) {
 	own, sites := id.Self.Site, id.Ledger.Sites()
-	e := &Enrolled{Primary: cmp.Or(r.Primary, own.Datacenter), FoundsSite: true, Join: r.Join}
+	e := &EnrolResult{Primary: cmp.Or(r.Primary, own.Datacenter), FoundsSite: true, Join: r.Join}
 	others := slices.ContainsFunc(sites, func(s trust.Site) bool { return s != own && !s.Branch })
 	switch {
 	case others && (r.Primary == "" || len(r.Join) == 0):

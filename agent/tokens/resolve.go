@@ -9,16 +9,16 @@ import (
 )
 
 // Resolve asks the servers for the rights of a token.
-func Resolve(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolved, error) {
+func Resolve(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolution, error) {
 	out, err := rpc.Call(ctx, c, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}, Verbatim: true})
 	if err != nil {
 		return nil, err
 	}
-	return &out.Resolved, nil
+	return &out.Resolution, nil
 }
 
 // Check is Resolve with a time limit, for an agent that checks its own tokens.
-func Check(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolved, error) {
+func Check(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolution, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // longer than an election
 	defer cancel()
 	return Resolve(ctx, c, secret)

@@ -130,7 +130,7 @@ func (w *Watcher) record(u use) *tokenStatus {
 }
 
 // update records the result of a check and returns the time until the next one.
-func (w *Watcher) update(u use, said *acl.Resolved, err error) time.Duration {
+func (w *Watcher) update(u use, said *acl.Resolution, err error) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.record(u)

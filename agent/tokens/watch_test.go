@@ -26,7 +26,7 @@ type issuer struct {
 	down bool
 }
 
-func (i *issuer) ask(_ context.Context, secret string) (*acl.Resolved, error) {
+func (i *issuer) ask(_ context.Context, secret string) (*acl.Resolution, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	end, there := i.ends[secret]
@@ -36,9 +36,9 @@ func (i *issuer) ask(_ context.Context, secret string) (*acl.Resolved, error) {
 	case !there || (!end.IsZero() && !time.Now().Before(end)):
 		return nil, fault.Newf(fault.NotFound, "ACL not found")
 	case end.IsZero():
-		return &acl.Resolved{Accessor: accessor(secret)}, nil
+		return &acl.Resolution{Accessor: accessor(secret)}, nil
 	}
-	return &acl.Resolved{Accessor: accessor(secret), Ends: &end}, nil
+	return &acl.Resolution{Accessor: accessor(secret), Ends: &end}, nil
 }
 
 func (i *issuer) set(change func()) {

@@ -42,7 +42,7 @@ type Runner struct {
 	wg     sync.WaitGroup
 
 	mu      sync.Mutex
-	running []*running
+	running []*activeWatch
 }
 
 // New returns a Runner without watches. Its requests carry the values of ctx.
@@ -93,8 +93,8 @@ func (t *defaultToken) update(read func() string) {
 	t.life, t.end = context.WithCancel(context.Background())
 }
 
-// running is one active watch.
-type running struct {
+// activeWatch is one active watch.
+type activeWatch struct {
 	watch  Watch
 	cancel context.CancelFunc
 }
@@ -107,7 +107,7 @@ func (w *Runner) Set(wanted []Watch) {
 	old := w.running
 	w.running = nil
 	for _, want := range wanted {
-		var r *running
+		var r *activeWatch
 		for i, o := range old {
 			if o != nil && reflect.DeepEqual(o.watch, want) {
 				r, old[i] = o, nil
@@ -116,7 +116,7 @@ func (w *Runner) Set(wanted []Watch) {
 		}
 		if r == nil {
 			ctx, cancel := context.WithCancel(w.life)
-			r = &running{want, cancel}
+			r = &activeWatch{want, cancel}
 			w.wg.Go(func() { w.run(ctx, want) })
 		}
 		w.running = append(w.running, r)

@@ -40,7 +40,7 @@ type Outcome struct {
 
 // Outcomes returns an Outcome for every instance of the queried service and of the other targets that were considered. r is the
 // reply as sent, and whole is the same reply before truncation.
-func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinned, r *dns.Msg, whole *Reply) []Outcome {
+func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *PinnedSource, r *dns.Msg, whole *Reply) []Outcome {
 	c := &whole.Choice
 	out := z.candidates(name, seen, c)
 	type place struct {
@@ -99,7 +99,7 @@ func hasRecord(list []dns.RR, rr dns.RR) bool {
 
 // candidates returns an Outcome for each instance of every service that the query name resolved to. Each Reason explains why the
 // instance would get no traffic. Zone.Outcomes later replaces the Reason of the instances that get traffic.
-func (z *Zone) candidates(name Name, seen *Pinned, c *steer.Choice) (out []Outcome) {
+func (z *Zone) candidates(name Name, seen *PinnedSource, c *steer.Choice) (out []Outcome) {
 	asked := steer.Target{Datacenter: z.datacenterOf(name), Service: name.Label}
 	reasons := c.Reasons()
 	done := map[*view.Service]bool{}

@@ -9,9 +9,9 @@ import (
 	"consul.internal/view"
 )
 
-// Pinned is a Source that caches its first result for each service, so that all lookups for one explanation see the same catalog
+// PinnedSource is a Source that caches its first result for each service, so that all lookups for one explanation see the same catalog
 // data.
-type Pinned struct {
+type PinnedSource struct {
 	Source
 	Datacenter string // name of the local datacenter
 
@@ -25,11 +25,11 @@ type pin struct {
 	err     error
 }
 
-func (p *Pinned) key(dc, name string) catalog.Target {
+func (p *PinnedSource) key(dc, name string) catalog.Target {
 	return catalog.Target{Datacenter: catalog.Fold(cmp.Or(dc, p.Datacenter)), Service: catalog.Fold(name)}
 }
 
-func (p *Pinned) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
+func (p *PinnedSource) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	key := p.key(dc, name)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,7 +49,7 @@ func (p *Pinned) Service(ctx context.Context, dc, name string) (*view.Service, v
 }
 
 // Found returns the cached result of an earlier Service call, or nil.
-func (p *Pinned) Found(dc, name string) *view.Service {
+func (p *PinnedSource) Found(dc, name string) *view.Service {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.services[p.key(dc, name)].service

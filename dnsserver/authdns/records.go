@@ -34,16 +34,16 @@ type Own struct {
 	Referral bool
 }
 
-// found is the result of looking up a name in a user's DNS zone.
-type found struct {
+// zoneMatch is the result of looking up a name in a user's DNS zone.
+type zoneMatch struct {
 	zone *dnszone.Zone
 	name string // canonical, with alt_domain replaced by the agent's domain
 	dnszone.Match
 }
 
 // emptied returns a copy of f in which the name exists but has no records.
-func (f *found) emptied() *found {
-	return &found{f.zone, f.name, dnszone.Match{Outcome: dnszone.Exact, Name: f.name}}
+func (f *zoneMatch) emptied() *zoneMatch {
+	return &zoneMatch{f.zone, f.name, dnszone.Match{Outcome: dnszone.Exact, Name: f.name}}
 }
 
 // Owns reports whether a user's DNS zone is responsible for name, in which case the name must not go to the recursors. It also
@@ -55,7 +55,7 @@ func (z *Zone) Owns(ctx context.Context, name Name) bool {
 }
 
 // find looks up q.name in the users' DNS zones. It returns nil if the catalog or upstream servers should answer instead.
-func (q *query) find() (*found, error) {
+func (q *query) find() (*zoneMatch, error) {
 	n := &q.name
 	q.passed, q.via, q.shared = nil, nil, false
 	inDomain := n.Kind != Outside && !n.Arpa
@@ -125,14 +125,14 @@ func (z *Zone) isDatacenter(label string) bool {
 	return same(z.opt.Datacenter) || (z.opt.Datacenters != nil && slices.ContainsFunc(z.opt.Datacenters(), same))
 }
 
-func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
+func (q *query) findIn(listed dnszone.ListEntry, name string) (*zoneMatch, error) {
 	z, st, err := q.z.src.Zone(q.ctx, listed.Name, name)
 	if errors.Is(err, fault.Denied) || (z == nil && err == nil) { // the zone list is outdated
 		return nil, nil
 	}
-	var f *found
+	var f *zoneMatch
 	if z != nil {
-		f = &found{z, name, z.Find(name, catalog.Fold(q.z.opt.Datacenter))}
+		f = &zoneMatch{z, name, z.Find(name, catalog.Fold(q.z.opt.Datacenter))}
 	}
 	switch {
 	case err == nil:
@@ -146,7 +146,7 @@ func (q *query) findIn(listed dnszone.Listed, name string) (*found, error) {
 
 // lacks reports whether a fall-through zone has no records for the name, so that the query goes to upstream servers. An apex with
 // only SOA and NS records counts as empty, except in queries for those two types, which DNS update clients need.
-func (f *found) lacks(qtype uint16) bool {
+func (f *zoneMatch) lacks(qtype uint16) bool {
 	if f.name == f.zone.Name && (qtype == dns.TypeSOA || qtype == dns.TypeNS) {
 		return false
 	}
@@ -194,7 +194,7 @@ func (q *query) resolve() Reply {
 
 // addressIn answers a reverse lookup from the catalog when the user's reverse zone has no records for the address. A NODATA reply
 // carries the user zone's SOA record, because DNS update clients use it to find the zone.
-func (q *query) addressIn(f *found) Reply {
+func (q *query) addressIn(f *zoneMatch) Reply {
 	r := q.fromCatalog()
 	if r.Rcode != dns.RcodeSuccess || len(r.Answer) > 0 {
 		return r

@@ -11,7 +11,7 @@ import (
 )
 
 // fromZone builds the answer for a name in a user's zone (RFC 1034, section 4.3.2).
-func (q *query) fromZone(f *found) Reply {
+func (q *query) fromZone(f *zoneMatch) Reply {
 	first := q.own == nil
 	if first {
 		q.own = &Own{Zone: f.zone.Name, Match: f.Match}
@@ -53,7 +53,7 @@ func (q *query) fromZone(f *found) Reply {
 }
 
 // denial returns NXDOMAIN or NODATA with the zone's SOA record (RFC 2308, section 3).
-func (q *query) denial(f *found, rcode int) Reply {
+func (q *query) denial(f *zoneMatch, rcode int) Reply {
 	q.own.BySerial = true
 	if f.zone.Name == q.z.primary.name {
 		return q.negative(rcode)
@@ -85,7 +85,7 @@ func (q *query) spelled(name string) string {
 const maxGlue = 16
 
 // glue returns the addresses that the zone has for the targets of NS, MX and SRV records.
-func (q *query) glue(f *found, s *dnszone.Set) (extra []dns.RR) {
+func (q *query) glue(f *zoneMatch, s *dnszone.Set) (extra []dns.RR) {
 	if t := uint16(s.Type); q.nested || (t != dns.TypeNS && t != dns.TypeMX && t != dns.TypeSRV) {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (q *query) glue(f *found, s *dnszone.Set) (extra []dns.RR) {
 }
 
 // renamed answers for a name below a DNAME record (RFC 6672, section 3.1).
-func (q *query) renamed(f *found) Reply {
+func (q *query) renamed(f *zoneMatch) Reply {
 	dname := f.Get(dnszone.DNAME)
 	target := q.name.Owner[:len(f.name)-len(f.Name)] + strings.TrimPrefix(dnszone.DNAME.Target(dname.Data[0]), ".")
 	records := dname.RRs(q.spelled(f.Name))
@@ -177,7 +177,7 @@ func (q *query) enter(name Name) {
 }
 
 // aliased answers with the records of an ALIAS record's target, under the name that was asked.
-func (q *query) aliased(f *found, alias *dnszone.Set, first bool) Reply {
+func (q *query) aliased(f *zoneMatch, alias *dnszone.Set, first bool) Reply {
 	asked := q.name
 	target := q.z.Parse(alias.Target())
 	target.Owner = asked.Owner
@@ -214,7 +214,7 @@ func (q *query) aliased(f *found, alias *dnszone.Set, first bool) Reply {
 
 // emptyAlias returns NODATA for an ALIAS whose target has no records. It caps the negative TTL at the catalog's, because the target
 // may get addresses again at any time.
-func (q *query) emptyAlias(f *found, asked Name) Reply {
+func (q *query) emptyAlias(f *zoneMatch, asked Name) Reply {
 	q.name = asked
 	r := q.denial(f, dns.RcodeSuccess)
 	for _, rr := range r.Ns {

@@ -30,10 +30,10 @@ func (z *Zone) ParseForwardZones() (*dnszone.List, error) {
 	if len(z.opt.ForwardZones) > MaxForwardZones {
 		return nil, fmt.Errorf("%d zones are given, and the limit is %d", len(z.opt.ForwardZones), MaxForwardZones)
 	}
-	var all []dnszone.Listed
+	var all []dnszone.ListEntry
 	for _, text := range slices.Sorted(maps.Keys(z.opt.ForwardZones)) {
 		listed, err := z.parseForwardZone(text, z.opt.ForwardZones[text])
-		if err == nil && slices.ContainsFunc(all, func(l dnszone.Listed) bool { return l.Name == listed.Name }) {
+		if err == nil && slices.ContainsFunc(all, func(l dnszone.ListEntry) bool { return l.Name == listed.Name }) {
 			err = errors.New("the zone is listed twice")
 		}
 		if err != nil {
@@ -47,7 +47,7 @@ func (z *Zone) ParseForwardZones() (*dnszone.List, error) {
 // InFile returns the forwarded zones of the agent's configuration, or nil.
 func (z *Zone) InFile() *dnszone.List { return z.forwarded }
 
-func (z *Zone) parseForwardZone(text string, servers []string) (l dnszone.Listed, err error) {
+func (z *Zone) parseForwardZone(text string, servers []string) (l dnszone.ListEntry, err error) {
 	if l.Name, err = dnszone.ParseZoneName(text); err != nil {
 		return l, err
 	}
@@ -75,7 +75,7 @@ func (z *Zone) CheckServers(servers []string) error {
 
 // closest returns the most specific zone that contains the canonical name. On a tie, a forwarded zone in the agent's configuration
 // wins over a stored zone.
-func (z *Zone) closest(zones *dnszone.List, name string) (_ dnszone.Listed, inFile, ok bool) {
+func (z *Zone) closest(zones *dnszone.List, name string) (_ dnszone.ListEntry, inFile, ok bool) {
 	listed, ok := zones.Closest(name)
 	if own, found := z.forwarded.Closest(name); found && len(own.Name) >= len(listed.Name) {
 		return own, true, true
@@ -97,7 +97,7 @@ func (z *Zone) forwardersOf(zones *dnszone.List, name string) *Via {
 }
 
 // viaOf returns the servers of a forwarded zone, or nil if the zone is configured to use the recursors.
-func (z *Zone) viaOf(listed dnszone.Listed, inFile bool) *Via {
+func (z *Zone) viaOf(listed dnszone.ListEntry, inFile bool) *Via {
 	servers := listed.Forward.In(z.agentDatacenter)
 	if slices.Contains(servers, dnszone.Recursors) {
 		return nil
@@ -140,14 +140,14 @@ func (z *Zone) Elsewhere(ctx context.Context, name Name, qtype uint16) (Via, boo
 }
 
 // refers reports whether the query must be referred to a delegation's servers. A DS query at the delegation point is not referred.
-func (f *found) refers(qtype uint16) bool {
+func (f *zoneMatch) refers(qtype uint16) bool {
 	return f.Outcome == dnszone.Delegated && (qtype != dns.TypeDS || f.Name != f.name)
 }
 
 // findInParent handles a DS query for a zone apex, which the parent zone answers (RFC 4035, section 3.1.4.1). If the parent is a
 // user-defined zone, findInParent returns the name's match in that zone. If the parent is served upstream, it sets q.via. ok is
 // false if the child zone must answer instead.
-func (q *query) findInParent(zones *dnszone.List, name string) (_ *found, ok bool) {
+func (q *query) findInParent(zones *dnszone.List, name string) (_ *zoneMatch, ok bool) {
 	at, _ := dns.NextLabel(name, 0)
 	above := dns.Fqdn(name[at:])
 	if parent, _, listed := q.z.closest(zones, above); listed && parent.Forward == nil {
@@ -180,6 +180,6 @@ func (z *Zone) AnswerLocalOnly(ctx context.Context, name Name, qtype uint16) (Re
 }
 
 // ZoneOf returns the most specific zone that contains name. inFile reports whether that zone comes from the agent's configuration.
-func (z *Zone) ZoneOf(ctx context.Context, name string) (_ dnszone.Listed, inFile, ok bool) {
+func (z *Zone) ZoneOf(ctx context.Context, name string) (_ dnszone.ListEntry, inFile, ok bool) {
 	return z.closest(z.src.Zones(ctx), catalog.Fold(name))
 }

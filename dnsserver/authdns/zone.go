@@ -217,11 +217,11 @@ type query struct {
 
 	own       *Own
 	ownless   bool
-	via       *Via     // upstream servers for the current name: its forwarded zone's, or its parent's for a DS query
-	shared    bool     // both this agent and upstream servers may have the name
-	localOnly bool     // answer from local data only
-	passed    *found   // set if the current name fell through a user's zone to the catalog or the recursors
-	followed  []string // names whose CNAME records were already chased, to detect loops
+	via       *Via       // upstream servers for the current name: its forwarded zone's, or its parent's for a DS query
+	shared    bool       // both this agent and upstream servers may have the name
+	localOnly bool       // answer from local data only
+	passed    *zoneMatch // set if the current name fell through a user's zone to the catalog or the recursors
+	followed  []string   // names whose CNAME records were already chased, to detect loops
 
 	result *Result // result of the prepared query, if any
 	sorted bool    // the prepared query's Near option has sorted the chosen instances

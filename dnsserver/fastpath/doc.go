@@ -5,7 +5,7 @@
 // a DNS library and written many times, each time with its records reshuffled and
 // truncated to the size that the client accepts. The addresses of a name with a
 // traffic policy are drawn by package steer, as on the slow path. A Negative writes replies for
-// nonexistent names. A Forwarded writes the cached answer of another server.
+// nonexistent names. An UpstreamAnswer writes the cached answer of another server.
 //
 // A Table maps questions to answers. Readers take no lock, since entries are
 // replaced atomically. Each entry is a single pointer-free block, which the garbage

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 )
 
-// Forwarded is an upstream DNS server's answer to a Query, in wire format.
-type Forwarded struct {
+// UpstreamAnswer is an upstream DNS server's answer to a Query, in wire format.
+type UpstreamAnswer struct {
 	Records []byte // the message without its OPT record, which the header's ARCOUNT still includes
 	OPT     []byte // optional
 }
@@ -23,13 +23,13 @@ const (
 )
 
 // Flags returns the flags and the response code of the answer.
-func (f Forwarded) Flags() uint16 { return binary.BigEndian.Uint16(f.Records[2:]) }
+func (f UpstreamAnswer) Flags() uint16 { return binary.BigEndian.Uint16(f.Records[2:]) }
 
-func (f Forwarded) count(at int) int { return int(binary.BigEndian.Uint16(f.Records[at:])) }
+func (f UpstreamAnswer) count(at int) int { return int(binary.BigEndian.Uint16(f.Records[at:])) }
 
 // Fits reports whether Write can write the complete reply into a buffer of the given size. For forwarded answers, the OPT record
 // counts against r.Room. A reply that must carry upstream EDNS options other than the client subnet is left to the slow path.
-func (f Forwarded) Fits(buffer int, q *Query, r *Reply) bool {
+func (f UpstreamAnswer) Fits(buffer int, q *Query, r *Reply) bool {
 	n, opt := len(f.Records), q.OPTLen(r)
 	if n+opt > min(r.Room.Size, buffer) || f.count(answerCount) > r.Room.Answers {
 		return false
@@ -39,7 +39,7 @@ func (f Forwarded) Fits(buffer int, q *Query, r *Reply) bool {
 
 // Write overwrites the query at the start of msg with the reply and returns the reply's length. Fits must have returned true. The
 // reply keeps the upstream server's flags, UDP size and client subnet scope.
-func (f Forwarded) Write(msg []byte, q *Query, r *Reply) int {
+func (f UpstreamAnswer) Write(msg []byte, q *Query, r *Reply) int {
 	n := len(f.Records)
 	if q.EDNS && len(f.OPT) > optLen {
 		r.Scope = f.OPT[optLen+optionHead+subnetHead-1]

@@ -9,19 +9,19 @@ import (
 // Clients whose addresses have the same hash count as one client.
 type backlog[T any] struct {
 	seed     maphash.Seed
-	ring     []waiting[T]
+	ring     []backlogItem[T]
 	first, n int
 	counts   [256]int // number of elements, by hash of the client address
 	clients  int      // how many counts are not zero
 }
 
-type waiting[T any] struct {
+type backlogItem[T any] struct {
 	v      T
 	client uint8
 }
 
 func newBacklog[T any](size int) *backlog[T] {
-	return &backlog[T]{seed: maphash.MakeSeed(), ring: make([]waiting[T], size)}
+	return &backlog[T]{seed: maphash.MakeSeed(), ring: make([]backlogItem[T], size)}
 }
 
 // len returns the number of elements. The backlog may be nil.
@@ -32,7 +32,7 @@ func (b *backlog[T]) len() int {
 	return b.n
 }
 
-func (b *backlog[T]) at(i int) *waiting[T] { return &b.ring[(b.first+i)%len(b.ring)] }
+func (b *backlog[T]) at(i int) *backlogItem[T] { return &b.ring[(b.first+i)%len(b.ring)] }
 
 // push adds v. If the backlog is full, push first drops the oldest element from a client that has at least the average number of
 // elements.
@@ -51,7 +51,7 @@ func (b *backlog[T]) push(v T, from netip.Addr) (dropped T, full bool) {
 	if b.counts[client]++; b.counts[client] == 1 {
 		b.clients++
 	}
-	*b.at(b.n) = waiting[T]{v, client}
+	*b.at(b.n) = backlogItem[T]{v, client}
 	b.n++
 	return dropped, full
 }
@@ -59,7 +59,7 @@ func (b *backlog[T]) push(v T, from netip.Addr) (dropped T, full bool) {
 // pop removes the oldest element.
 func (b *backlog[T]) pop() T {
 	oldest := *b.at(0)
-	*b.at(0) = waiting[T]{}
+	*b.at(0) = backlogItem[T]{}
 	b.first, b.n = (b.first+1)%len(b.ring), b.n-1
 	if b.counts[oldest.client]--; b.counts[oldest.client] == 0 {
 		b.clients--

@@ -32,8 +32,8 @@ const (
 	maxFile   = 256 << 20 // more than the largest cache needs
 )
 
-// saved is the on-disk form of a cached result.
-type saved struct {
+// savedResult is the on-disk form of a cached result.
+type savedResult struct {
 	Datacenter string `cbor:"d"`
 	Name       string `cbor:"n"`
 	Owner      string `cbor:"o,omitempty"` // identifies the ACL token used to fetch the result
@@ -124,10 +124,10 @@ func (c *Cache) markDirty() {
 
 func (c *Cache) write(path string) error {
 	c.mu.Lock()
-	all := make([]saved, 0, len(c.entries))
+	all := make([]savedResult, 0, len(c.entries))
 	for el := c.lru.Front(); el != nil; el = el.Next() {
 		e := el.Value.(*entry)
-		all = append(all, saved{e.datacenter, e.name, c.owner, e.answer, max(0, c.cfg.Clock.Wall(e.answer.Confirmed).UnixMilli())})
+		all = append(all, savedResult{e.datacenter, e.name, c.owner, e.answer, max(0, c.cfg.Clock.Wall(e.answer.Confirmed).UnixMilli())})
 	}
 	c.mu.Unlock()
 	raw, err := cbor.Marshal(all)
@@ -140,7 +140,7 @@ func (c *Cache) write(path string) error {
 
 func checksum(raw []byte) uint32 { return crc32.Checksum(raw, crc32.MakeTable(crc32.Castagnoli)) }
 
-func readFile(path string) ([]saved, error) {
+func readFile(path string) ([]savedResult, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -160,7 +160,7 @@ func readFile(path string) ([]saved, error) {
 }
 
 // decode verifies and parses the contents of a cache file.
-func decode(data []byte) ([]saved, error) {
+func decode(data []byte) ([]savedResult, error) {
 	if len(data) < fileHead || !bytes.HasPrefix(data, []byte(fileMagic)) {
 		return nil, fault.Newf(fault.Invalid,
 			"the file of cached query results is not in the format of this version; it is replaced by new results")
@@ -173,7 +173,7 @@ func decode(data []byte) ([]saved, error) {
 	if err != nil {
 		return nil, err
 	}
-	var list []saved
+	var list []savedResult
 	if err := dec.Unmarshal(data[fileHead:], &list); err != nil {
 		return nil, fault.With(fault.Invalid, err)
 	}

@@ -48,7 +48,7 @@ func TestSaved(t *testing.T) {
 			}
 			return c
 		}
-		saved := func() []saved {
+		saved := func() []savedResult {
 			t.Helper()
 			list, err := readFile(path)
 			if err != nil {
@@ -118,20 +118,20 @@ func TestSaved(t *testing.T) {
 }
 
 func TestSavedDamaged(t *testing.T) {
-	whole := func(list []saved) []byte {
+	whole := func(list []savedResult) []byte {
 		raw, err := cbor.Marshal(list)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return append(binary.LittleEndian.AppendUint32([]byte(fileMagic), checksum(raw)), raw...)
 	}
-	good := whole([]saved{{Name: "a", Answer: Answer{Index: 1}}})
+	good := whole([]savedResult{{Name: "a", Answer: Answer{Index: 1}}})
 	flipped := append([]byte{}, good...)
 	flipped[len(flipped)-1] ^= 1
 	for name, data := range map[string][]byte{
 		"empty": nil, "cut off": good[:len(good)-1], "a bit": flipped, "something else": []byte("hello, this is a text"),
-		"no node": whole([]saved{{Answer: Answer{Result: authdns.Result{Instances: []*catalog.Instance{{Service: &catalog.Service{}}}}}}}),
-		"no check": whole([]saved{{Answer: Answer{Result: authdns.Result{Instances: []*catalog.Instance{{
+		"no node": whole([]savedResult{{Answer: Answer{Result: authdns.Result{Instances: []*catalog.Instance{{Service: &catalog.Service{}}}}}}}),
+		"no check": whole([]savedResult{{Answer: Answer{Result: authdns.Result{Instances: []*catalog.Instance{{
 			Node: &catalog.Node{}, Service: &catalog.Service{}, Checks: []*catalog.Check{nil},
 		}}}}}}),
 	} {

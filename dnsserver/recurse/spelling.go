@@ -23,8 +23,8 @@ const (
 	recheckBurst      = 50
 )
 
-// spelling records how an upstream handles mixed-case names. It is guarded by remote.mu.
-type spelling struct {
+// caseSupport records how an upstream handles mixed-case names. It is guarded by remote.mu.
+type caseSupport struct {
 	lowerUntil time.Time
 	// proven holds hashes of the most recent domains in which the upstream has resolved a mixed-case name. Support is tracked per
 	// domain, because a VPN's resolver may forward internet names correctly and mishandle only its private names.

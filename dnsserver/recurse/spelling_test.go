@@ -84,7 +84,7 @@ func TestProvenDomainsStay(t *testing.T) {
 		return says(dns.RcodeNameError, longSOA)(network, q)
 	}}}
 	r := newRecursor(t, w, nil, one)
-	const domains = len(spelling{}.proven)
+	const domains = len(caseSupport{}.proven)
 	for _, host := range []string{"Www", "Missing"} {
 		for i := range domains {
 			r.Ask(t.Context(), query(fmt.Sprintf("%s.example%d.com.", host, i), dns.TypeA))

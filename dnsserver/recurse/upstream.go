@@ -40,7 +40,7 @@ type remote struct {
 	// question is the client question that probes repeat. It is the latest question that the upstream answered, or missed while it
 	// was down.
 	question  dns.Question
-	spelling  spelling
+	spelling  caseSupport
 	lastErr   error
 	lastErrAt time.Time
 }

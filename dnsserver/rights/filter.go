@@ -14,7 +14,7 @@ import (
 // Authorizer is the part of a server that turns tokens into filters.
 type Authorizer interface {
 	NameFilter(ctx context.Context, secret string) (view.Filter, error)
-	FilterOf(*acl.Resolved) (view.Filter, error)
+	FilterOf(*acl.Resolution) (view.Filter, error)
 }
 
 // Filter applies the DNS token's permissions to a server's DNS answers.
@@ -22,7 +22,7 @@ type Filter struct {
 	Datacenter string
 	Token      func() string // returns the DNS token
 	Authorizer Authorizer
-	Saved      *Saved // nil unless this server asks the primary datacenter for the DNS token
+	Saved      *Store // nil unless this server asks the primary datacenter for the DNS token
 	// Refused logs that a datacenter refuses the token, and returns the error for DNS clients.
 	Refused func(datacenter string, err error) error
 	// Answers and Transfers install a new filter for DNS answers and for zone transfers. They receive an error if no filter could

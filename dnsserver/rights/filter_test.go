@@ -30,7 +30,7 @@ func (s *server) NameFilter(ctx context.Context, secret string) (view.Filter, er
 	return s.FilterOf(token)
 }
 
-func (s *server) FilterOf(token *acl.Resolved) (view.Filter, error) {
+func (s *server) FilterOf(token *acl.Resolution) (view.Filter, error) {
 	return view.Filter{Rules: token.Accessor}, nil
 }
 
@@ -45,8 +45,8 @@ func TestSavedRights(t *testing.T) {
 		want    string // "" if DNS does not answer
 	}{{"a", cut, ""}, {"a", nil, "A"}, {"a", cut, "A"}, {"b", cut, ""}, {"a", cut, "A"}, {"a", refused, ""}, {"a", cut, ""}} {
 		primary, err := acl.NewResolver(acl.ResolverConfig{Datacenter: "dc2", TTL: time.Hour},
-			func(_ context.Context, secret string) (*acl.Resolved, error) {
-				return &acl.Resolved{Accessor: strings.ToUpper(secret)}, nil
+			func(_ context.Context, secret string) (*acl.Resolution, error) {
+				return &acl.Resolution{Accessor: strings.ToUpper(secret)}, nil
 			})
 		if err != nil {
 			t.Fatal(err)

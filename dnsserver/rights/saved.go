@@ -18,12 +18,12 @@ import (
 	"go.uber.org/zap"
 )
 
-// Saved stores on disk the permissions of a server's DNS token. It is used for tokens that only the primary datacenter can resolve.
+// Store stores on disk the permissions of a server's DNS token. It is used for tokens that only the primary datacenter can resolve.
 // If the server restarts while the primary is unreachable, it answers DNS with the saved permissions.
 //
 // Those answers are marked as stale, because health data is then out of date: the server cannot verify the agents' tokens either,
 // and rejects their check updates.
-type Saved struct {
+type Store struct {
 	path    string
 	primary *acl.Resolver
 	log     *zap.Logger
@@ -37,17 +37,17 @@ type Saved struct {
 
 // rightsFile is the on-disk form of the DNS token's permissions. It does not contain the token's secret.
 type rightsFile struct {
-	Owner    string        // identifies the token; from tokens.Owner
-	Resolved *acl.Resolved // nil if the primary has refused the token
+	Owner    string          // identifies the token; from tokens.Owner
+	Resolved *acl.Resolution // nil if the primary has refused the token
 }
 
 // Load reads the saved permissions from dir. It returns nil if this server does not save permissions: dir is empty, there is no
 // primary datacenter to ask, or the ACL down policy forbids using expired entries.
-func Load(dir string, primary *acl.Resolver, log *zap.Logger) *Saved {
+func Load(dir string, primary *acl.Resolver, log *zap.Logger) *Store {
 	if primary == nil || dir == "" || !primary.UsesExpired() {
 		return nil
 	}
-	s := &Saved{path: filepath.Join(dir, "rights"), primary: primary, log: log, opened: time.Now()}
+	s := &Store{path: filepath.Join(dir, "rights"), primary: primary, log: log, opened: time.Now()}
 	var err error
 	if s.written, err = os.ReadFile(s.path); err == nil {
 		err = json.Unmarshal(s.written, &s.file)
@@ -62,7 +62,7 @@ func Load(dir string, primary *acl.Resolver, log *zap.Logger) *Saved {
 
 // Aging wraps state, a function that reports the age of the server's DNS answers. While the saved permissions are in use, the
 // wrapper raises the age so that the answers count as stale. s may be nil.
-func (s *Saved) Aging(state func() time.Duration) func() time.Duration {
+func (s *Store) Aging(state func() time.Duration) func() time.Duration {
 	if s == nil {
 		return state
 	}
@@ -77,7 +77,7 @@ func (s *Saved) Aging(state func() time.Duration) func() time.Duration {
 // fallBack returns the filter to use, given the filter and error from resolving the DNS token. If the token could not be checked,
 // fallBack substitutes the saved permissions, if any. Otherwise it updates the file and returns filter and err unchanged. The
 // caller holds Filter.mu.
-func (s *Saved) fallBack(a Authorizer, secret string, filter view.Filter, err error) (view.Filter, error) {
+func (s *Store) fallBack(a Authorizer, secret string, filter view.Filter, err error) (view.Filter, error) {
 	if s == nil {
 		return filter, err
 	}
@@ -99,7 +99,7 @@ func (s *Saved) fallBack(a Authorizer, secret string, filter view.Filter, err er
 	return filter, err
 }
 
-func (s *Saved) write() error {
+func (s *Store) write() error {
 	data, err := json.Marshal(s.file)
 	if err != nil || bytes.Equal(data, s.written) {
 		return err

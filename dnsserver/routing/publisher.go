@@ -89,7 +89,7 @@ func (p *Publisher) listing(ctx context.Context, stored *dnszone.List) (l Listin
 			l.Domains = append(l.Domains, name)
 		}
 	}
-	all := map[string]dnszone.Listed{}
+	all := map[string]dnszone.ListEntry{}
 	for _, list := range []*dnszone.List{stored, inFile} { // the file wins
 		if list != nil {
 			for _, z := range slices.Concat(list.Zones, list.Forwarded) {
@@ -98,7 +98,7 @@ func (p *Publisher) listing(ctx context.Context, stored *dnszone.List) (l Listin
 		}
 	}
 	// Zones that fall through come first, because they cannot be routed without their names.
-	order := slices.SortedFunc(maps.Values(all), func(a, b dnszone.Listed) int {
+	order := slices.SortedFunc(maps.Values(all), func(a, b dnszone.ListEntry) int {
 		switch {
 		case a.FallThrough == b.FallThrough:
 			return strings.Compare(a.Name, b.Name)

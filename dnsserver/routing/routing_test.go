@@ -120,12 +120,12 @@ func (s *source) Zone(_ context.Context, apex, _ string) (*dnszone.Zone, view.St
 func TestPublisher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dataDir, src := t.TempDir(), new(source)
-		forward := func(name, server string) dnszone.Listed {
-			return dnszone.Listed{Name: name, Forward: &dnszone.Forward{Servers: []string{server}}}
+		forward := func(name, server string) dnszone.ListEntry {
+			return dnszone.ListEntry{Name: name, Forward: &dnszone.Forward{Servers: []string{server}}}
 		}
 		start := func() (stop func()) {
 			p := &Publisher{DataDir: dataDir, Datacenter: "dc1", Source: src, Logger: zaptest.NewLogger(t), Local: func() ([]string, *dnszone.List) {
-				return []string{"Consul.", ""}, dnszone.NewList([]dnszone.Listed{forward("vpn.org.", "10.0.0.1")})
+				return []string{"Consul.", ""}, dnszone.NewList([]dnszone.ListEntry{forward("vpn.org.", "10.0.0.1")})
 			}}
 			var wg sync.WaitGroup
 			ctx, cancel := context.WithCancel(t.Context())
@@ -143,7 +143,7 @@ func TestPublisher(t *testing.T) {
 				t.Errorf("%s, the listing differs (-want +got):\n%s", when, cmp.Diff(want, got))
 			}
 		}
-		list := dnszone.NewList([]dnszone.Listed{
+		list := dnszone.NewList([]dnszone.ListEntry{
 			{Name: "a.org.", FallThrough: true}, {Name: "large.org.", Large: true}, forward("ad.org.", "10.0.0.2"), forward("www.ad.org.", dnszone.Recursors),
 		})
 		zones := map[string]*dnszone.Zone{"a.org.": zoneWith(t, "a.org.", map[string]string{

@@ -72,8 +72,8 @@ func malformedSite(s steer.Site) bool {
 		slices.ContainsFunc(s.Failing, func(o steer.Other) bool { return malformed(o.Instance) })
 }
 
-// borrowedRequest refuses a filter that could test the fields that borrowedReply removes.
-func borrowedRequest(operation string, in any) error {
+// refuseFilter refuses a filter that could test the fields that removeSecrets removes.
+func refuseFilter(operation string, in any) error {
 	switch operation {
 	case rpc.CatalogNodes.Name, rpc.CatalogNode.Name, rpc.CatalogServices.Name, rpc.CatalogService.Name:
 		return nil
@@ -85,8 +85,8 @@ func borrowedRequest(operation string, in any) error {
 	return nil
 }
 
-// borrowedReply removes the secrets from a reply that was read with a server's token.
-func borrowedReply(out any) {
+// removeSecrets removes the secrets from a reply that was read with a server's token.
+func removeSecrets(out any) {
 	switch out := out.(type) {
 	case *rpc.InstancesReply:
 		out.Instances = mapped(out.Instances, view.WithoutDefinitions)

@@ -65,10 +65,10 @@ func (g *Gate) borrowDNSToken(ctx context.Context, next rpc.Caller, operation st
 
 // borrow performs a read with one of this server's tokens.
 func borrow(ctx context.Context, next rpc.Caller, token, operation string, in, out any) error {
-	if err := borrowedRequest(operation, in); err != nil {
+	if err := refuseFilter(operation, in); err != nil {
 		return err
 	}
-	defer borrowedReply(out)
+	defer removeSecrets(out)
 	return next.Call(ctx, operation, rpc.WithToken(in, token), out)
 }
 

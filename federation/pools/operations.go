@@ -23,7 +23,7 @@ func (p *Pools) Keyring(ctx context.Context, in *rpc.KeyringRequest) []rpc.Keyri
 		rpc.KeyringUse: gossip.UseKey, rpc.KeyringRemove: gossip.RemoveKey,
 	}[in.Op]
 	var out []rpc.KeyringPool
-	ask := func(pool keyed, isWAN bool) {
+	ask := func(pool keyringPool, isWAN bool) {
 		one := rpc.KeyringPool{Datacenter: p.self.Datacenter, WAN: isWAN}
 		res, err := pool.Keyring(ctx, op, in.Key, in.RelayFactor)
 		one.Keys, one.PrimaryKeys, one.Messages, one.NumNodes = res.Keys, res.PrimaryKeys, res.Messages, res.NumNodes
@@ -60,8 +60,8 @@ func (p *Pools) checkRemoval(ctx context.Context, in *rpc.KeyringRequest) []rpc.
 	return []rpc.KeyringPool{answer}
 }
 
-// keyed is the keyring interface shared by the LAN and WAN pools.
-type keyed interface {
+// keyringPool is the keyring interface shared by the LAN and WAN pools.
+type keyringPool interface {
 	Keyring(ctx context.Context, op gossip.KeyOp, key string, relay uint8) (gossip.KeyResult, error)
 }
 

@@ -95,11 +95,11 @@ func (s *Client) Save(ctx context.Context, ask rpc.ReadOptions) (*Archive, error
 
 // checkedArchive is a reader that verifies the archive before it returns the last byte.
 type checkedArchive struct {
-	*snapfile.Checked
+	*snapfile.CheckedReader
 	source io.Closer
 }
 
-func (a checkedArchive) Close() error { return errors.Join(a.source.Close(), a.Checked.Close()) }
+func (a checkedArchive) Close() error { return errors.Join(a.source.Close(), a.CheckedReader.Close()) }
 
 // archive is an io.ReadCloser over the snapshot chunks that a server streams.
 type archive struct {

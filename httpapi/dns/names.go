@@ -81,7 +81,7 @@ func (a handlers) query(w http.ResponseWriter, r *http.Request) (any, error) {
 	h.Set("Cache-Control", "max-age="+strconv.FormatUint(uint64(ttl), 10))
 	h.Set("Content-Length", strconv.Itoa(len(reply)))
 	_, _ = w.Write(reply) // an error means that the client has disconnected
-	return edge.Sent{}, nil
+	return edge.SentResponse{}, nil
 }
 
 // message extracts the DNS query from a POST body or from the ?dns parameter.

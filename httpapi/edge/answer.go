@@ -136,8 +136,8 @@ func WithCode(code int, value any) any { return WithStatus{code, value} }
 // Raw is a response body that is not encoded as JSON.
 type Raw []byte
 
-// Sent is returned by handlers that have already sent the response.
-type Sent struct{}
+// SentResponse is returned by handlers that have already sent the response.
+type SentResponse struct{}
 
 // List returns items, or an empty slice if items is nil, so that it encodes as [] and not null.
 func List[T any](items []T) []T {

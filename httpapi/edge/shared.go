@@ -11,30 +11,30 @@ import (
 	"consul.internal/internal/memo"
 )
 
-// Encoded is a response that is encoded once, however many requests return it.
-type Encoded struct {
+// EncodedResponse is a response that is encoded once, however many requests return it.
+type EncodedResponse struct {
 	json       func() ([]byte, error)
 	once       sync.Once
 	compressed bytes.Buffer
 }
 
 // NewEncoded returns a response with the given JSON, which must not be changed.
-func NewEncoded(body []byte) *Encoded {
-	return &Encoded{json: func() ([]byte, error) { return body, nil }}
+func NewEncoded(body []byte) *EncodedResponse {
+	return &EncodedResponse{json: func() ([]byte, error) { return body, nil }}
 }
 
 // MarshalJSON implements json.Marshaler. The result is shared and must not be changed.
-func (e *Encoded) MarshalJSON() ([]byte, error) { return e.json() }
+func (e *EncodedResponse) MarshalJSON() ([]byte, error) { return e.json() }
 
 // Compressed returns the compressed response. The first call runs compress to produce the bytes, and later calls reuse them.
-func (e *Encoded) Compressed(compress func(io.Writer)) []byte {
+func (e *EncodedResponse) Compressed(compress func(io.Writer)) []byte {
 	e.once.Do(func() { compress(&e.compressed) })
 	return e.compressed.Bytes()
 }
 
-// Shared caches encoded responses, so that requests that read the same records share one Encoded. Records are immutable, so equal
+// ResponseCache caches encoded responses, so that requests that read the same records share one. Records are immutable, so equal
 // pointers mean equal content. Each request still performs the read itself, with the request's token.
-type Shared[T any] struct {
+type ResponseCache[T any] struct {
 	recent memo.Table[listKey[T], sharedList[T]]
 }
 
@@ -45,12 +45,12 @@ type listKey[T any] struct {
 
 type sharedList[T any] struct {
 	records []*T
-	encoded *Encoded
+	encoded *EncodedResponse
 }
 
 // Encode returns the cached or new response for records. If there are no records, it returns an empty list. present converts the
 // records to the value to encode. Its result is cached, so it must depend only on its argument.
-func (s *Shared[T]) Encode(records []*T, present func([]*T) []*T) any {
+func (s *ResponseCache[T]) Encode(records []*T, present func([]*T) []*T) any {
 	if len(records) == 0 {
 		return List(records)
 	}
@@ -58,23 +58,23 @@ func (s *Shared[T]) Encode(records []*T, present func([]*T) []*T) any {
 	if known, ok := s.recent.Get(key); ok && slices.Equal(known.records, records) {
 		return known.encoded
 	}
-	encoded := &Encoded{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(present(records)) })}
+	encoded := &EncodedResponse{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(present(records)) })}
 	s.recent.Put(key, sharedList[T]{records, encoded})
 	return encoded
 }
 
-// SharedMap is like Shared for a map that is never modified, so that identical maps have equal content.
+// SharedMap is like ResponseCache for a map that is never modified, so that identical maps have equal content.
 type SharedMap[V any] struct {
 	recent memo.Table[uintptr, sharedMap[V]]
 }
 
 type sharedMap[V any] struct {
 	entries map[string]V // keeps the address that is the key from being reused
-	encoded *Encoded
+	encoded *EncodedResponse
 }
 
 // Encode returns the cached or new response for entries. If there are none, it returns an empty object.
-func (s *SharedMap[V]) Encode(entries map[string]V) *Encoded {
+func (s *SharedMap[V]) Encode(entries map[string]V) *EncodedResponse {
 	if len(entries) == 0 {
 		return NewEncoded([]byte("{}"))
 	}
@@ -82,7 +82,7 @@ func (s *SharedMap[V]) Encode(entries map[string]V) *Encoded {
 	if known, ok := s.recent.Get(address); ok {
 		return known.encoded
 	}
-	encoded := &Encoded{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(entries) })}
+	encoded := &EncodedResponse{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(entries) })}
 	s.recent.Put(address, sharedMap[V]{entries, encoded})
 	return encoded
 }

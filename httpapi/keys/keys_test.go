@@ -55,7 +55,7 @@ func do(t *testing.T, c *caller, events keys.Events, method, target, body string
 				edge.Plain(w, edge.StatusOf(err), edge.TextOf(r, err))
 				return
 			}
-			if _, done := v.(edge.Sent); done {
+			if _, done := v.(edge.SentResponse); done {
 				return
 			}
 			if under, ok := v.(edge.WithStatus); ok {

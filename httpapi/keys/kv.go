@@ -13,7 +13,7 @@ import (
 // keyAPI serves /v1/kv.
 type keyAPI struct {
 	*edge.Base
-	encoded *edge.Shared[kv.Entry]
+	encoded *edge.ResponseCache[kv.Entry]
 }
 
 // serve reads, writes or deletes keys.
@@ -78,7 +78,7 @@ func (s keyAPI) names(w http.ResponseWriter, r *http.Request, in *rpc.KeyListReq
 func missing(w http.ResponseWriter) (any, error) {
 	edge.LimitWriting(w)
 	w.WriteHeader(http.StatusNotFound)
-	return edge.Sent{}, nil
+	return edge.SentResponse{}, nil
 }
 
 // number parses a numeric query parameter. An invalid value yields status 500, as in Consul.

@@ -19,7 +19,7 @@ type Events interface {
 
 // Routes returns the KV, transaction, session and event routes.
 func Routes(b *edge.Base, events Events) []edge.Route {
-	keys, txns, sessions, evs := keyAPI{b, new(edge.Shared[kv.Entry])}, txnAPI{b}, sessionAPI{b}, eventAPI{b, events}
+	keys, txns, sessions, evs := keyAPI{b, new(edge.ResponseCache[kv.Entry])}, txnAPI{b}, sessionAPI{b}, eventAPI{b, events}
 	return []edge.Route{
 		edge.Put("/v1/event/fire/", evs.fire).WithOpaqueBody(),
 		edge.Get("/v1/event/list", evs.list),

@@ -13,7 +13,7 @@ func Profiles(guarded func(edge.Handler) edge.Handler) []edge.Route {
 	on := func(path string, serve http.HandlerFunc) edge.Route {
 		return edge.On(path, guarded(func(w http.ResponseWriter, r *http.Request) (any, error) {
 			serve(w, r)
-			return edge.Sent{}, nil
+			return edge.SentResponse{}, nil
 		}), http.MethodGet, http.MethodPost)
 	}
 	return []edge.Route{

@@ -97,7 +97,7 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err := writeResponse(w, resp); err != nil {
 		return nil, err
 	}
-	return edge.Sent{}, nil
+	return edge.SentResponse{}, nil
 }
 
 // request builds the request to the metrics database. It forwards only the client's query

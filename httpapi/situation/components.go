@@ -212,7 +212,7 @@ func (r *reportBuilder) unanswered(ctx context.Context) (condition.Reporter, err
 	if err != nil {
 		return nil, err
 	}
-	remote := func(u rpc.Unanswered) bool { return !catalog.EqualFold(u.Datacenter, r.Datacenter) }
+	remote := func(u rpc.AffectedAgents) bool { return !catalog.EqualFold(u.Datacenter, r.Datacenter) }
 	return rpc.UnansweredReply{Zones: slices.DeleteFunc(out.Zones, remote)}, nil
 }
 

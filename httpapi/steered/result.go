@@ -28,7 +28,7 @@ type Entry struct {
 
 // result is the answer to a question. It is immutable once publish has set index.
 type result struct {
-	body      *edge.Encoded
+	body      *edge.EncodedResponse
 	err       error
 	stale     bool
 	confirmed time.Time // when the oldest stale data was last known to be current

@@ -25,31 +25,31 @@ func (c *call) viewKey() viewKey {
 	return k
 }
 
-// drawing is a rendered page. It is immutable.
-type drawing struct {
+// renderedPage is a rendered page. It is immutable.
+type renderedPage struct {
 	*page
 	body  []byte
 	hash  string
 	began time.Time
 }
 
-// drawings lets the viewers of a page share its renderings.
-type drawings struct {
+// renderCache lets the viewers of a page share its renderings.
+type renderCache struct {
 	mu    sync.Mutex
 	slots map[viewKey]*slot
 }
 
 // slot caches the most recent rendering of a page.
 type slot struct {
-	viewers int           // guarded by drawings.mu
+	viewers int           // guarded by renderCache.mu
 	lock    chan struct{} // a lock for the following fields
-	last    *drawing
+	last    *renderedPage
 	next    time.Time // earliest time of the next rendering
 }
 
 // join registers a viewer of page k and returns the page's slot. The caller must call leave
 // when done.
-func (d *drawings) join(k viewKey) (s *slot, leave func()) {
+func (d *renderCache) join(k viewKey) (s *slot, leave func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
@@ -71,7 +71,7 @@ func (d *drawings) join(k viewKey) (s *slot, leave func()) {
 
 // after returns a rendering that started after t, calling draw if the cached one is too old.
 // It returns nil if ctx is done first.
-func (s *slot) after(ctx context.Context, t time.Time, draw func() (*drawing, error)) (*drawing, error) {
+func (s *slot) after(ctx context.Context, t time.Time, draw func() (*renderedPage, error)) (*renderedPage, error) {
 	select {
 	case s.lock <- struct{}{}:
 		defer func() { <-s.lock }()

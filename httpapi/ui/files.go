@@ -39,7 +39,7 @@ func customFiles(cfg *Config) (edge.Handler, error) {
 		}
 		edge.LimitWriting(w)
 		http.ServeFileFS(w, r, files, name)
-		return edge.Sent{}, nil
+		return edge.SentResponse{}, nil
 	}, nil
 }
 

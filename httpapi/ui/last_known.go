@@ -9,8 +9,8 @@ import (
 // maxLastKnown limits the number of pages cached for use during outages (about 5 MB in total).
 const maxLastKnown = 64
 
-// lastKnown caches recently rendered pages, to be shown when no server is reachable.
-type lastKnown struct {
+// lastKnownPages caches recently rendered pages, to be shown when no server is reachable.
+type lastKnownPages struct {
 	mu    sync.Mutex
 	pages []knownPage // oldest first
 }
@@ -24,7 +24,7 @@ type knownPage struct {
 
 // remember caches the rendered page d for use during outages. If d shows an error other than an outage, remember evicts the cached
 // copy instead. A page with a headline is never cached, because its copy would say that all is well.
-func (c *call) remember(d *drawing) {
+func (c *call) remember(d *renderedPage) {
 	if d.outage() || d.static || d.headline {
 		return
 	}

@@ -83,7 +83,7 @@ func (a *app) live(c *call) (any, error) {
 
 // update sets the headers of a live update response and returns its body. The status is 200
 // even if the page shows an error.
-func (c *call) update(d *drawing) edge.Raw {
+func (c *call) update(d *renderedPage) edge.Raw {
 	h := c.w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("X-Live", d.hash)

@@ -78,7 +78,7 @@ func (c *call) current() rpc.ReadOptions { return rpc.ReadOptions{Target: c.targ
 
 func (c *call) redirect(to string) (any, error) {
 	http.Redirect(c.w, c.r, to, http.StatusSeeOther)
-	return edge.Sent{}, nil
+	return edge.SentResponse{}, nil
 }
 
 // allowed reports whether the user's token has access to a resource.

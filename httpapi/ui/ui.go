@@ -37,9 +37,9 @@ type app struct {
 	files     map[string][]string // names of the static files, by extension
 	templates map[string]*template.Template
 	waiting   atomic.Int64 // number of pending live update requests
-	drawings  drawings
+	drawings  renderCache
 	zones     zoneCache
-	known     lastKnown
+	known     lastKnownPages
 }
 
 // Routes returns the route that serves the built-in UI, or the files in cfg.Dir if that is set.
@@ -139,7 +139,7 @@ func (a *app) static(w http.ResponseWriter, r *http.Request, name string, versio
 	}
 	if r.Header.Get("If-None-Match") == tag {
 		w.WriteHeader(http.StatusNotModified)
-		return edge.Sent{}, nil
+		return edge.SentResponse{}, nil
 	}
 	kind := mime.TypeByExtension(path.Ext(name))
 	if path.Ext(name) == ".js" {
@@ -203,8 +203,8 @@ func (a *app) page(c *call) (any, error) {
 }
 
 // draw renders a page. It shortens the lists until the page is small enough.
-func (c *call) draw() (_ *drawing, err error) {
-	d := &drawing{began: time.Now()}
+func (c *call) draw() (_ *renderedPage, err error) {
+	d := &renderedPage{began: time.Now()}
 	c.availability = c.readAvailability(c.r.Context())
 	waited := time.Since(d.began)
 	for c.shrink = 1; ; c.shrink *= 2 {

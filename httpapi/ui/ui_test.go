@@ -305,7 +305,7 @@ func serve(t *testing.T, w *world, acls bool, cfg Config) http.HandlerFunc {
 		case err != nil:
 			http.Error(rw, err.Error(), edge.StatusOf(err))
 		default:
-			if _, sent := v.(edge.Sent); !sent {
+			if _, sent := v.(edge.SentResponse); !sent {
 				rw.WriteHeader(code)
 			}
 			if raw, ok := v.(edge.Raw); ok {

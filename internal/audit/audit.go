@@ -66,15 +66,15 @@ func Open(sinks []Sink, deps Deps) (*Log, error) {
 			deps.Dropped(dropped)
 			deps.Log.Error("lines of the audit log were lost, because its file could not be written fast enough; "+
 				"put it on a faster disk", zap.String("sink", s.Name), zap.Uint64("lost_lines", dropped))
-			line, _ := json.Marshal(lost{time.Now(), "audit", dropped}) // plain values always encode
+			line, _ := json.Marshal(lossRecord{time.Now(), "audit", dropped}) // plain values always encode
 			return append(line, '\n')
 		}))
 	}
 	return l, nil
 }
 
-// lost is the audit record that reports how many lines were dropped.
-type lost struct {
+// lossRecord is the audit record that reports how many lines were dropped.
+type lossRecord struct {
 	CreatedAt time.Time `json:"created_at"`
 	EventType string    `json:"event_type"`
 	Lost      uint64    `json:"lost_lines"`

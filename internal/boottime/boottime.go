@@ -79,10 +79,10 @@ const (
 // affects the result.
 type kernel struct {
 	read func() time.Duration // returns the suspended time; never overestimates
-	last atomic.Pointer[reading]
+	last atomic.Pointer[sample]
 }
 
-type reading struct{ monotonic, offset, suspended time.Duration }
+type sample struct{ monotonic, offset, suspended time.Duration }
 
 func (k *kernel) suspended(monotonic, wall time.Duration) time.Duration {
 	for offset := wall - monotonic; ; {
@@ -90,7 +90,7 @@ func (k *kernel) suspended(monotonic, wall time.Duration) time.Duration {
 		if last != nil && monotonic-last.monotonic < maxUse && (offset-last.offset).Abs() < maxDrift {
 			return last.suspended
 		}
-		next := &reading{monotonic, offset, max(k.read(), 0)}
+		next := &sample{monotonic, offset, max(k.read(), 0)}
 		if last != nil {
 			next.suspended = max(next.suspended, last.suspended)
 		}

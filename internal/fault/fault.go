@@ -37,24 +37,24 @@ const (
 // Error makes a Kind usable as the target of errors.Is.
 func (k Kind) Error() string { return string(k) }
 
-// kinded attaches a Kind to an error without changing its message.
-type kinded struct {
+// kindError attaches a Kind to an error without changing its message.
+type kindError struct {
 	kind Kind
 	err  error
 }
 
-func (e *kinded) Error() string { return e.err.Error() }
-func (e *kinded) Unwrap() error { return e.err }
+func (e *kindError) Error() string { return e.err.Error() }
+func (e *kindError) Unwrap() error { return e.err }
 
 // Is reports whether target is this error's kind.
-func (e *kinded) Is(target error) bool {
+func (e *kindError) Is(target error) bool {
 	k, ok := target.(Kind)
 	return ok && k == e.kind
 }
 
 // Newf is like fmt.Errorf, including support for %w, but the error has the given kind.
 func Newf(kind Kind, format string, args ...any) error {
-	return &kinded{kind: kind, err: fmt.Errorf(format, args...)}
+	return &kindError{kind: kind, err: fmt.Errorf(format, args...)}
 }
 
 // With wraps err with kind, which Of then reports instead of any inner kind. It returns nil if
@@ -63,12 +63,12 @@ func With(kind Kind, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &kinded{kind: kind, err: err}
+	return &kindError{kind: kind, err: err}
 }
 
 // Of returns the outermost kind of err, or "" when it has none.
 func Of(err error) Kind {
-	if k, ok := errors.AsType[*kinded](err); ok {
+	if k, ok := errors.AsType[*kindError](err); ok {
 		return k.kind
 	}
 	if k, ok := errors.AsType[Kind](err); ok {

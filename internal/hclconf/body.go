@@ -53,7 +53,7 @@ func DecodeBody(body []byte, into any) error {
 	}
 	to := reflect.ValueOf(into).Elem()
 	d := &decoder{
-		opts: Options{Loose: true}, errs: &collector{}, found: Found{}, root: to.Type(), types: map[reflect.Type][]field{}, body: true,
+		opts: Options{Loose: true}, errs: &collector{}, found: Positions{}, root: to.Type(), types: map[reflect.Type][]field{}, body: true,
 	}
 	d.structure("", root, to)
 	if first, ok := errors.AsType[Errors](d.errs.err()); ok {

@@ -32,9 +32,9 @@ func (o Options) Many() Options {
 	return o
 }
 
-// Found maps the full name ("ports.http") of each key set in the input to its position.
+// Positions maps the full name ("ports.http") of each key set in the input to its position.
 // It includes lists, but not the keys inside their items.
-type Found map[string]hcl.Range
+type Positions map[string]hcl.Range
 
 // Decode decodes the Object n into a pointer to a struct. A field's `hcl` tag gives its key,
 // followed by any comma-separated aliases. An unknown key is an error that suggests the closest
@@ -55,9 +55,9 @@ type Found map[string]hcl.Range
 //
 // A non-nil error has type Errors. Errors about command-line flags name the flag instead of
 // a line. The keys without an error are decoded all the same.
-func Decode(n *Node, into any, opts Options) (Found, error) {
+func Decode(n *Node, into any, opts Options) (Positions, error) {
 	root := reflect.ValueOf(into).Elem()
-	d := &decoder{opts: opts, errs: &collector{warn: opts.Warn}, found: Found{}, root: root.Type(), types: opts.types}
+	d := &decoder{opts: opts, errs: &collector{warn: opts.Warn}, found: Positions{}, root: root.Type(), types: opts.types}
 	if d.types == nil {
 		d.types = map[reflect.Type][]field{}
 	}
@@ -68,7 +68,7 @@ func Decode(n *Node, into any, opts Options) (Found, error) {
 type decoder struct {
 	opts   Options
 	errs   *collector
-	found  Found
+	found  Positions
 	root   reflect.Type
 	types  map[reflect.Type][]field
 	inList int

@@ -41,7 +41,7 @@ type testConfig struct {
 	} `hcl:"ports"`
 }
 
-func decode(t *testing.T, src string, opts Options) (testConfig, Found, error) {
+func decode(t *testing.T, src string, opts Options) (testConfig, Positions, error) {
 	t.Helper()
 	n, err := Parse("f", []byte(src))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 // Sorted returns the keys ordered by file name and position.
-func (f Found) Sorted() []string {
+func (f Positions) Sorted() []string {
 	return slices.SortedFunc(maps.Keys(f), func(a, b string) int {
 		x, y := f[a], f[b]
 		return cmp.Or(cmp.Compare(x.Filename, y.Filename), cmp.Compare(x.Start.Byte, y.Start.Byte), cmp.Compare(a, b))

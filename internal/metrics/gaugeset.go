@@ -2,8 +2,8 @@ package metrics
 
 import "slices"
 
-// Reading is one series of a gauge set.
-type Reading struct {
+// GaugeSeries is one series of a gauge set.
+type GaugeSeries struct {
 	Labels []Label
 	Value  float64
 }
@@ -11,7 +11,7 @@ type Reading struct {
 // GaugeSet registers a gauge whose label values change over time. At each collection, the result of read replaces all series with
 // that name. These series do not count towards maxSeries, so read must limit their number. While the filter excludes the name, read
 // is not called.
-func (r *Registry) GaugeSet(name string, read func() []Reading) {
+func (r *Registry) GaugeSet(name string, read func() []GaugeSeries) {
 	if r == nil {
 		return
 	}

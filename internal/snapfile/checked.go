@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// checkedPiece is the size of the pieces that Checked reads and holds back.
+// checkedPiece is the size of the pieces that CheckedReader reads and holds back.
 const checkedPiece = 64 << 10
 
-// Checked is a reader that verifies an archive as it streams through. It withholds the last bytes
+// CheckedReader is a reader that verifies an archive as it streams through. It withholds the last bytes
 // until the whole archive has passed Verify, so a corrupt archive is never delivered in full.
-type Checked struct {
+type CheckedReader struct {
 	src    io.Reader
 	copies *io.PipeWriter // feeds Verify a copy of everything read from src
 	verify sync.WaitGroup
@@ -24,9 +24,9 @@ type Checked struct {
 }
 
 // NewChecked returns a reader that verifies the archive in src. The caller must close it.
-func NewChecked(src io.Reader) *Checked {
+func NewChecked(src io.Reader) *CheckedReader {
 	in, copies := io.Pipe()
-	c := &Checked{src: src, copies: copies}
+	c := &CheckedReader{src: src, copies: copies}
 	c.verify.Go(func() {
 		_, c.result = Verify(in)
 		_ = in.CloseWithError(c.result) // always nil
@@ -35,7 +35,7 @@ func NewChecked(src io.Reader) *Checked {
 }
 
 // Read implements io.Reader. If the archive is corrupt, it returns the verification error.
-func (c *Checked) Read(p []byte) (int, error) {
+func (c *CheckedReader) Read(p []byte) (int, error) {
 	for c.at == len(c.ready) {
 		if c.end != nil {
 			return 0, c.end
@@ -48,7 +48,7 @@ func (c *Checked) Read(p []byte) (int, error) {
 }
 
 // fill releases the held piece to Read and reads the next one, reusing the drained buffer.
-func (c *Checked) fill() {
+func (c *CheckedReader) fill() {
 	next := c.ready
 	if next == nil {
 		next = make([]byte, checkedPiece)
@@ -75,7 +75,7 @@ func (c *Checked) fill() {
 }
 
 // Close ends the verification. It does not close the source.
-func (c *Checked) Close() error {
+func (c *CheckedReader) Close() error {
 	_ = c.copies.CloseWithError(io.ErrClosedPipe) // always nil
 	c.verify.Wait()
 	return nil

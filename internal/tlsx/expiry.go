@@ -15,7 +15,7 @@ func (d *Protocol) AuthorityExpiry() (time.Time, bool) {
 // authorityExpiry returns the time at which this agent's certificate loses its last valid chain because a CA expires. Only CAs in
 // the certificate's chains count, so an unrelated CA can neither hide an expiry nor raise a false alarm. If there is no chain, the
 // result is the latest expiry of any CA.
-func (l *loaded) authorityExpiry(authorities []*x509.Certificate, now time.Time) time.Time {
+func (l *parsedSettings) authorityExpiry(authorities []*x509.Certificate, now time.Time) time.Time {
 	if len(authorities) == 0 {
 		return time.Time{}
 	}

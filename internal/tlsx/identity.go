@@ -41,7 +41,7 @@ func (d *Protocol) publish() {
 		d.now.Store(d.files)
 		return
 	}
-	l := *d.files.loaded
+	l := *d.files.parsedSettings
 	l.identity, l.cert, l.warnings = *d.identity, d.identity.Certificate, nil
 	l.part.VerifyIncoming, l.part.VerifyOutgoing, l.part.VerifyServerHostname, l.part.UseAutoCert = true, true, true, false
 	l.roots = cmp.Or(l.roots, x509.NewCertPool()).Clone()
@@ -49,13 +49,13 @@ func (d *Protocol) publish() {
 		l.roots.AddCert(root)
 		l.authorityEnd = root.NotAfter
 	}
-	d.now.Store(&current{cfg: d.files.cfg, loaded: &l})
+	d.now.Store(&current{cfg: d.files.cfg, parsedSettings: &l})
 }
 
-func (l *loaded) enrolled() bool { return l.identity.Permit != nil }
+func (l *parsedSettings) enrolled() bool { return l.identity.Permit != nil }
 
 // permitChains applies Identity.Permit to all verified chains of a peer.
-func (l *loaded) permitChains(chains [][]*x509.Certificate, link bool) error {
+func (l *parsedSettings) permitChains(chains [][]*x509.Certificate, link bool) error {
 	if !l.enrolled() {
 		return nil
 	}

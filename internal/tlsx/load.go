@@ -30,8 +30,8 @@ type kind struct {
 // wrap attributes err to the protocol's configuration block.
 func (k kind) wrap(err error) error { return fault.InKey(k.block, "%s: %w", k.block, err) }
 
-// loaded holds one protocol's parsed and validated settings. It is immutable.
-type loaded struct {
+// parsedSettings holds one protocol's parsed and validated settings. It is immutable.
+type parsedSettings struct {
 	part         Part
 	min          uint16
 	suites       []uint16
@@ -45,8 +45,8 @@ type loaded struct {
 	authorityEnd time.Time // zero if no CA is configured
 }
 
-func load(k kind, cfg Config, part Part, now time.Time) (*loaded, error) {
-	l := &loaded{part: part}
+func load(k kind, cfg Config, part Part, now time.Time) (*parsedSettings, error) {
+	l := &parsedSettings{part: part}
 	l.part.VerifyOutgoing = part.VerifyOutgoing || part.VerifyServerHostname
 	var weak []string
 	var err error
@@ -76,7 +76,7 @@ func load(k kind, cfg Config, part Part, now time.Time) (*loaded, error) {
 }
 
 // switches rejects verify_* settings that lack the CA or certificate they need.
-func (l *loaded) switches() error {
+func (l *parsedSettings) switches() error {
 	switch {
 	case l.part.VerifyIncoming && l.roots == nil:
 		return fault.InKey("verify_incoming", "verify_incoming needs authorities to verify with; set ca_file or ca_path")
@@ -224,7 +224,7 @@ func certificate(part Part) (*tls.Certificate, error) {
 }
 
 // warn records warnings for settings that work but are probably unintended.
-func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
+func (l *parsedSettings) warn(k kind, cfg Config, weak []string, now time.Time) {
 	say := func(format string, args ...any) {
 		l.warnings = append(l.warnings, k.block+": "+fmt.Sprintf(format, args...))
 	}
@@ -270,13 +270,13 @@ func (l *loaded) warn(k kind, cfg Config, weak []string, now time.Time) {
 
 // verify checks a peer's certificate chain against the configured CAs. An empty name skips
 // hostname verification.
-func (l *loaded) verify(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) error {
+func (l *parsedSettings) verify(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) error {
 	chains, err := l.chains(chain, name, usage, now)
 	return cmp.Or(err, l.permitChains(chains, false))
 }
 
 // chains is like verify, and also returns the paths from the certificate to the CAs.
-func (l *loaded) chains(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) ([][]*x509.Certificate, error) {
+func (l *parsedSettings) chains(chain [][]byte, name string, usage x509.ExtKeyUsage, now time.Time) ([][]*x509.Certificate, error) {
 	if len(chain) == 0 {
 		return nil, fault.Newf(fault.Denied,
 			"the peer sent no TLS certificate, which this connection requires: give it a certificate signed by the cluster's CA")

@@ -44,7 +44,7 @@ func (s *Settings) Reload(cfg Config) error {
 		if err != nil {
 			return err
 		}
-		next[i] = &current{cfg: cfg, loaded: l}
+		next[i] = &current{cfg: cfg, parsedSettings: l}
 	}
 	for i, d := range doors {
 		d.setFiles(next[i])
@@ -81,12 +81,12 @@ type Protocol struct {
 
 type current struct {
 	cfg Config
-	*loaded
+	*parsedSettings
 }
 
 func (d *Protocol) load() *current {
 	if d == nil {
-		return &current{loaded: &loaded{}}
+		return &current{parsedSettings: &parsedSettings{}}
 	}
 	return d.now.Load()
 }
@@ -213,7 +213,7 @@ func ForService(part Part) (*tls.Config, error) {
 		return nil, err
 	}
 	cert, err := certificate(part)
-	return (&current{loaded: &loaded{roots: poolOf(roots), cert: cert}}).service(), err
+	return (&current{parsedSettings: &parsedSettings{roots: poolOf(roots), cert: cert}}).service(), err
 }
 
 func (l *current) service() *tls.Config {

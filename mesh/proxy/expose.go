@@ -18,7 +18,7 @@ import (
 const exposedTimeout = time.Minute
 
 // serveExposed proxies HTTP requests for one path to the application, bypassing TLS and intentions.
-func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
+func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.ExposedPath) {
 	l.pair = Pair{Inbound, unknown, s.name}
 	from, own := l.accepted.RemoteAddr().(*net.TCPAddr).IP, l.accepted.LocalAddr().(*net.TCPAddr).IP
 	if e.Check && !from.IsLoopback() && !from.Equal(own) {
@@ -69,7 +69,7 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.Exposed) {
 
 // exposes reports whether the sidecar with the given ID still exposes e. A connection can outlive
 // its listener.
-func (p *Proxy) exposes(id string, e definition.Exposed) bool {
+func (p *Proxy) exposes(id string, e definition.ExposedPath) bool {
 	p.setup.Lock()
 	defer p.setup.Unlock()
 	s := p.sidecars[id]

@@ -38,7 +38,7 @@ type sidecar struct {
 	upstreams []target
 
 	listeners []*listener
-	exposed   []definition.Exposed // the paths that have listeners
+	exposed   []definition.ExposedPath // the paths that have listeners
 	rule      caller.Rule
 	ruleErr   error
 
@@ -69,7 +69,7 @@ type state struct {
 	Identity
 	policy  *Policy
 	server  *tls.Config
-	exposed []definition.Exposed // from the registration, falling back to the defaults
+	exposed []definition.ExposedPath // from the registration, falling back to the defaults
 
 	handshakeTimeout, localTimeout time.Duration
 	maxInbound                     int
@@ -127,7 +127,7 @@ func (p *Proxy) Set(svc *catalog.Service, local definition.Sidecar, token func()
 }
 
 // expose sets s's exposed paths. It does nothing if s has been replaced or removed.
-func (p *Proxy) expose(s *sidecar, paths []definition.Exposed) {
+func (p *Proxy) expose(s *sidecar, paths []definition.ExposedPath) {
 	p.setup.Lock()
 	defer p.setup.Unlock()
 	if p.sidecars[s.service.ID] == s && !slices.Equal(s.exposed, paths) {

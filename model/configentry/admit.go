@@ -30,10 +30,10 @@ func Admit(s Set, kind, name string, put *Entry) error {
 		}
 		return checkLayer7(s, put)
 	case (kind == KindTrafficPolicy || kind == KindServiceResolver) && put != nil:
-		return checkSplitLoop(replaced{s, kind, name, put}, name)
+		return checkSplitLoop(overlaySet{s, kind, name, put}, name)
 	case kind == KindServiceDefaults || kind == KindProxyDefaults:
 		for e := range s.List(KindServiceIntentions) {
-			if err := checkLayer7(replaced{s, kind, name, put}, e); err != nil && checkLayer7(s, e) == nil {
+			if err := checkLayer7(overlaySet{s, kind, name, put}, e); err != nil && checkLayer7(s, e) == nil {
 				return err
 			}
 		}
@@ -41,14 +41,14 @@ func Admit(s Set, kind, name string, put *Entry) error {
 	return nil
 }
 
-// replaced is a Set that overrides one entry in Get.
-type replaced struct {
+// overlaySet is a Set that overrides one entry in Get.
+type overlaySet struct {
 	Set
 	kind, name string
 	entry      *Entry
 }
 
-func (r replaced) Get(kind, name string) *Entry {
+func (r overlaySet) Get(kind, name string) *Entry {
 	if kind == r.kind && catalog.EqualFold(name, r.name) {
 		return r.entry
 	}

@@ -148,7 +148,7 @@ func Overreaches(s Set) (texts []string) {
 
 // newOverreach returns a chain of splits or redirects that exceeds a limit after the change, or nil. It ignores services that
 // already exceeded a limit before the change.
-func newOverreach(after replaced, mesh bool) *overreach {
+func newOverreach(after overlaySet, mesh bool) *overreach {
 	before := after.Set
 	if !slices.Contains(ChainKinds(), after.kind) ||
 		(!after.entry.leadsOn() && !before.Get(after.kind, after.name).leadsOn() && !before.Get(KindServiceResolver, after.name).leadsOn()) {
@@ -173,7 +173,7 @@ func AdmitNesting(s Set, kind, name string, put *Entry, shows func(service strin
 		return o.String()
 	}
 	const remedy = "%s %.100q: %s; lead to the last service more directly"
-	after := replaced{s, kind, name, put}
+	after := overlaySet{s, kind, name, put}
 	if o := newOverreach(after, false); o != nil && put != nil {
 		return nil, refuse(nil, remedy, kind, name, text(o))
 	} else if o != nil {

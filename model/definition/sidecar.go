@@ -24,7 +24,7 @@ type Connect struct {
 // Sidecar holds the sidecar settings that are known only to the local agent.
 type Sidecar struct {
 	Unit, User string               `json:"-"`
-	Checks     []Exposed            `json:",omitempty"`
+	Checks     []ExposedPath        `json:",omitempty"`
 	Ports      catalog.ServicePorts `json:",omitempty"` // the proxied service's named ports
 }
 
@@ -80,8 +80,8 @@ func ProxyAddress(host string, port int, p *catalog.Proxy) (string, int) {
 	return cmp.Or(config.Text("bind_address"), host), cmp.Or(config.Int("bind_port"), port)
 }
 
-// Exposed is an application's HTTP path that its proxy serves without TLS.
-type Exposed struct {
+// ExposedPath is an application's HTTP path that its proxy serves without TLS.
+type ExposedPath struct {
 	Path         string
 	ListenerPort int
 	Target       string // host:port of the application
@@ -90,11 +90,11 @@ type Exposed struct {
 }
 
 // ExposedPaths returns the paths in a proxy's expose block.
-func ExposedPaths(p *catalog.Proxy) (all []Exposed) {
+func ExposedPaths(p *catalog.Proxy) (all []ExposedPath) {
 	for _, o := range p.Expose.List("Paths") {
 		target := net.JoinHostPort(cmp.Or(p.LocalServiceAddress, Loopback),
 			strconv.Itoa(cmp.Or(o.Int("LocalPathPort"), p.LocalServicePort)))
-		all = append(all, Exposed{
+		all = append(all, ExposedPath{
 			Path: o.Text("Path"), ListenerPort: o.Int("ListenerPort"),
 			Target: target, HTTP2: strings.EqualFold(o.Text("Protocol"), "http2"),
 		})
@@ -104,10 +104,10 @@ func ExposedPaths(p *catalog.Proxy) (all []Exposed) {
 
 // ExposedCheck returns the path to expose for d, with ListenerPort unset. It reports false
 // unless d is a plaintext HTTP or gRPC check.
-func ExposedCheck(d *Check) (Exposed, bool) {
+func ExposedCheck(d *Check) (ExposedPath, bool) {
 	if u, err := url.Parse(d.HTTP); err == nil && u.Scheme == "http" {
-		return Exposed{Path: cmp.Or(u.Path, "/"), Target: u.Host, Check: true}, true
+		return ExposedPath{Path: cmp.Or(u.Path, "/"), Target: u.Host, Check: true}, true
 	}
 	target, _, _ := strings.Cut(d.GRPC, "/")
-	return Exposed{Path: "/grpc.health.v1.Health/Check", Target: target, HTTP2: true, Check: true}, d.GRPC != "" && !d.GRPCUseTLS
+	return ExposedPath{Path: "/grpc.health.v1.Health/Check", Target: target, HTTP2: true, Check: true}, d.GRPC != "" && !d.GRPCUseTLS
 }

@@ -190,23 +190,23 @@ func (r *Receiver) withoutHidden(z *Zone, changed []*Set) *Zone {
 
 // Hold decides whether transfer c must wait until an operator accepts it. If so, Hold returns the reason and a description of the
 // transfer. Otherwise why is "".
-func (z *Zone) Hold(c *Copy, from string) (why string, _ Held) {
+func (z *Zone) Hold(c *Copy, from string) (why string, _ HeldTransfer) {
 	switch {
 	case z.Empty():
-		return "", Held{}
+		return "", HeldTransfer{}
 	case int32(c.SOA.Serial-z.Serial) < 0:
 		why = fmt.Sprintf("has the serial %d, which is lower than the copy's %d, and would delete %d of %d records",
 			c.SOA.Serial, z.Serial, c.Deletes, z.records)
 	case z.records >= guardedRecords && 3*c.Deletes > z.records:
 		why = fmt.Sprintf("would delete %d of %d records with the serial %d", c.Deletes, z.records, c.SOA.Serial)
 	default:
-		return "", Held{}
+		return "", HeldTransfer{}
 	}
 	sum := sumOf(fmt.Append(nil, z.Name, c.SOA.Serial, c.base))
 	for _, s := range c.sets {
 		sum += s.sum()
 	}
-	h := Held{fmt.Sprintf("%08x", uint32(sum)), from, c.SOA.Serial, c.Deletes}
+	h := HeldTransfer{fmt.Sprintf("%08x", uint32(sum)), from, c.SOA.Serial, c.Deletes}
 	return fmt.Sprintf(`%s %s; correct the source, or take its version with "consul dns zone accept %s %s"`, from, why, Display(z.Name), h.ID), h
 }
 

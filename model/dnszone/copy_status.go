@@ -15,17 +15,17 @@ type CopyStatus struct {
 	Transferred UnixTime `cbor:",omitempty" json:",omitempty"` // 0 before the first transfer
 	// Contact is when a primary last confirmed the zone's serial. It may lag, because recording every successful check would cost a
 	// write.
-	Contact UnixTime `cbor:",omitempty" json:",omitempty"`
-	Expires UnixTime `cbor:",omitempty" json:",omitempty"` // when agents start to mark their answers as stale
-	Error   string   `cbor:",omitempty" json:",omitempty"` // why the last check has failed
-	Held    Held     `cbor:",omitzero" json:",omitzero"`
-	Signed  bool     `cbor:",omitempty" json:",omitempty"` // the source has signatures, which are dropped
-	LeftOut int      `cbor:",omitempty" json:",omitempty"` // the number of invalid or unsupported records omitted
-	Notes   []string `cbor:",omitempty" json:",omitempty"` // describes the first omitted records
+	Contact UnixTime     `cbor:",omitempty" json:",omitempty"`
+	Expires UnixTime     `cbor:",omitempty" json:",omitempty"` // when agents start to mark their answers as stale
+	Error   string       `cbor:",omitempty" json:",omitempty"` // why the last check has failed
+	Held    HeldTransfer `cbor:",omitzero" json:",omitzero"`
+	Signed  bool         `cbor:",omitempty" json:",omitempty"` // the source has signatures, which are dropped
+	LeftOut int          `cbor:",omitempty" json:",omitempty"` // the number of invalid or unsupported records omitted
+	Notes   []string     `cbor:",omitempty" json:",omitempty"` // describes the first omitted records
 }
 
-// Held describes a transfer that is on hold until an operator accepts it.
-type Held struct {
+// HeldTransfer describes a transfer that is on hold until an operator accepts it.
+type HeldTransfer struct {
 	ID      string // a fingerprint of the transfer's result
 	From    string
 	Serial  uint32

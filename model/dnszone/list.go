@@ -10,9 +10,9 @@ import (
 // List names the zones that exist. An agent uses it to decide whether a query belongs to a zone or goes to the recursors. A List is
 // immutable.
 type List struct {
-	Zones []Listed // the zones that are not forwarded, sorted by name
+	Zones []ListEntry // the zones that are not forwarded, sorted by name
 	// Forwarded is sorted by name. It is separate from Zones because release 0.3.0 would mistake forwarded zones for empty zones.
-	Forwarded []Listed `cbor:",omitempty"`
+	Forwarded []ListEntry `cbor:",omitempty"`
 	// Clients holds the networks of the client-networks config entry.
 	// They are sent with the zones, because an agent needs both before it can tell where to look up a name.
 	Clients []clientnet.Network `cbor:",omitempty"`
@@ -34,8 +34,8 @@ func UnknownList() *List { return &List{unknown: true} }
 // Unknown reports whether l is an UnknownList. The list may be nil.
 func (l *List) Unknown() bool { return l != nil && l.unknown }
 
-// Listed is a zone's entry in a List: what an agent knows before it fetches the zone.
-type Listed struct {
+// ListEntry is a zone's entry in a List: what an agent knows before it fetches the zone.
+type ListEntry struct {
 	Name        string
 	FallThrough bool     `cbor:",omitempty"`
 	Large       bool     `cbor:",omitempty"` // client agents fetch the zone only at the first query for it
@@ -46,8 +46,8 @@ type Listed struct {
 const smallZone = 2000
 
 // Listed returns the zone's entry in a List.
-func (z *Zone) Listed() Listed {
-	l := Listed{Name: z.Name, FallThrough: z.Settings.FallThrough, Large: z.records > smallZone}
+func (z *Zone) Listed() ListEntry {
+	l := ListEntry{Name: z.Name, FallThrough: z.Settings.FallThrough, Large: z.records > smallZone}
 	if z.Settings.Type() == Forwarded {
 		l.Forward = new(z.Settings.Forward)
 	}
@@ -56,7 +56,7 @@ func (z *Zone) Listed() Listed {
 
 // ListOf returns the List of zones, or nil if zones is empty.
 func ListOf(zones []*Zone) *List {
-	listed := make([]Listed, len(zones))
+	listed := make([]ListEntry, len(zones))
 	for i, z := range zones {
 		listed[i] = z.Listed()
 	}
@@ -64,11 +64,11 @@ func ListOf(zones []*Zone) *List {
 }
 
 // NewList returns a List with the given entries, or nil if there are none. It sorts its argument.
-func NewList(zones []Listed) *List {
+func NewList(zones []ListEntry) *List {
 	if len(zones) == 0 {
 		return nil
 	}
-	slices.SortFunc(zones, func(a, b Listed) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(zones, func(a, b ListEntry) int { return strings.Compare(a.Name, b.Name) })
 	l := new(List)
 	for _, z := range zones {
 		if z.Forward != nil {
@@ -81,23 +81,23 @@ func NewList(zones []Listed) *List {
 }
 
 // Closest returns the most specific zone that contains name. The list may be nil.
-func (l *List) Closest(name string) (Listed, bool) {
+func (l *List) Closest(name string) (ListEntry, bool) {
 	if l == nil {
-		return Listed{}, false
+		return ListEntry{}, false
 	}
 	return closest(name, l.Zones, l.Forwarded)
 }
 
 // ClosestForwarded is like Closest, but considers only forwarded zones.
-func (l *List) ClosestForwarded(name string) (Listed, bool) {
+func (l *List) ClosestForwarded(name string) (ListEntry, bool) {
 	if l == nil {
-		return Listed{}, false
+		return ListEntry{}, false
 	}
 	return closest(name, l.Forwarded)
 }
 
-func closest(name string, sorted ...[]Listed) (Listed, bool) {
-	byName := func(z Listed, name string) int { return strings.Compare(z.Name, name) }
+func closest(name string, sorted ...[]ListEntry) (ListEntry, bool) {
+	byName := func(z ListEntry, name string) int { return strings.Compare(z.Name, name) }
 	for above := range Upwards(name) {
 		for _, zones := range sorted {
 			if i, ok := slices.BinarySearchFunc(zones, above, byName); ok {
@@ -105,11 +105,11 @@ func closest(name string, sorted ...[]Listed) (Listed, bool) {
 			}
 		}
 	}
-	return Listed{}, false
+	return ListEntry{}, false
 }
 
 // HasBelow reports whether a zone lies below a name. The list may be nil.
 func (l *List) HasBelow(name string) bool {
-	below := func(z Listed) bool { return len(z.Name) > len(name) && Within(z.Name, name) }
+	below := func(z ListEntry) bool { return len(z.Name) > len(name) && Within(z.Name, name) }
 	return l != nil && (slices.ContainsFunc(l.Zones, below) || slices.ContainsFunc(l.Forwarded, below))
 }

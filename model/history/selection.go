@@ -128,11 +128,11 @@ type ZoneUndo struct {
 	Changes, Written int
 	Differences      []Difference
 	Omitted          int `json:",omitempty"` // record sets that Differences leaves out
-	Skipped          []Skipped
+	Skipped          []SkippedSet
 	SkippedOmitted   int  `json:",omitempty"` // record sets that Skipped leaves out
 	Incomplete       bool // the history may lack changes that would be selected
 	Notes            []string
 }
 
-// Skipped is a record set that an undo leaves as it is.
-type Skipped struct{ Field, Reason string }
+// SkippedSet is a record set that an undo leaves as it is.
+type SkippedSet struct{ Field, Reason string }

@@ -60,7 +60,7 @@ func TestJudgeTellsOfAll(t *testing.T) {
 	if got := failed.Error(); got != `transaction failed: operation 0: unknown KV verb "a"` {
 		t.Error(got)
 	}
-	if got := (Failed{}).Error(); got != "transaction failed" {
+	if got := (TxnError{}).Error(); got != "transaction failed" {
 		t.Error(got)
 	}
 }

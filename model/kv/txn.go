@@ -54,10 +54,10 @@ type OpError struct {
 	What    string
 }
 
-// Failed is the error returned for a failed transaction. It lists every operation that failed.
-type Failed []OpError
+// TxnError is the error returned for a failed transaction. It lists every operation that failed.
+type TxnError []OpError
 
-func (f Failed) Error() string {
+func (f TxnError) Error() string {
 	if len(f) == 0 {
 		return "transaction failed"
 	}
@@ -93,8 +93,8 @@ func (o *Op) Reads() bool {
 
 // ValidateOps validates ops as far as possible without the stored state. It returns an error for each
 // operation that can never succeed.
-func ValidateOps(ops []Op) Failed {
-	var failed Failed
+func ValidateOps(ops []Op) TxnError {
+	var failed TxnError
 	for i := range ops {
 		if what := ops[i].validate(); what != "" {
 			failed = append(failed, OpError{i, what})

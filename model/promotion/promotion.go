@@ -150,11 +150,11 @@ type Record struct {
 	// Unsaved is set when this datacenter stops being the primary. It is cleared once the unreplicated changes are saved.
 	Unsaved bool `cbor:",omitempty"`
 	// Saved describes the file with the unreplicated changes. It is cleared when an operator accepts their loss.
-	Saved *Saved `cbor:",omitempty"`
+	Saved *SavedChanges `cbor:",omitempty"`
 }
 
-// Saved describes a file in which a datacenter has saved unreplicated changes, which its new primary lacks.
-type Saved struct {
+// SavedChanges describes a file in which a datacenter has saved unreplicated changes, which its new primary lacks.
+type SavedChanges struct {
 	Node, File string `cbor:",omitempty" level:"6"`
 	Changes    int    `cbor:",omitempty" level:"6"`
 	Deletions  int    `cbor:",omitempty" level:"6"` // how many of Changes are deletions

@@ -51,7 +51,7 @@ type Replica struct {
 	// EarlierZones is set while the DNS zones are no longer Unsaved, but some may still come from an earlier primary.
 	EarlierZones bool `cbor:",omitempty" level:"8"`
 	// Saved describes the files with unreplicated changes. It is cleared when an operator accepts the loss of the changes.
-	Saved []Saved `cbor:",omitempty" level:"8"`
+	Saved []SavedChanges `cbor:",omitempty" level:"8"`
 
 	// HandedOver is set in a promoted datacenter. It lists the former primaries, by Term, from which no change was lost: each
 	// passed all its changes on to this datacenter, directly or through the primaries in between.
@@ -78,10 +78,10 @@ func (r *Replica) Change(cluster string, held Kinds, last Promotion) {
 }
 
 // Report adds saved to r.Saved, replacing any entry for the same file.
-func (r *Replica) Report(saved Saved) {
+func (r *Replica) Report(saved SavedChanges) {
 	others := slices.DeleteFunc(slices.Clone(r.Saved), saved.SameFile)
 	r.Saved = append(others[max(0, len(others)-maxReports+1):], saved)
 }
 
 // SameFile reports whether s and o describe one file.
-func (s Saved) SameFile(o Saved) bool { return s.Node == o.Node && s.File == o.File }
+func (s SavedChanges) SameFile(o SavedChanges) bool { return s.Node == o.Node && s.File == o.File }

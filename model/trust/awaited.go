@@ -8,13 +8,13 @@ import (
 	"consul.internal/model/condition"
 )
 
-// Awaited describes servers that have no data and are waiting for the other enrolled servers before they bootstrap a cluster.
-type Awaited struct {
+// BootstrapWait describes servers that have no data and are waiting for the other enrolled servers before they bootstrap a cluster.
+type BootstrapWait struct {
 	Waiting, Missing []string // node names
 }
 
 // Awaited returns the servers that the named servers are waiting for, or nil if the site has no other servers.
-func (l *Ledger) Awaited(site Site, waiting []string) *Awaited {
+func (l *Ledger) Awaited(site Site, waiting []string) *BootstrapWait {
 	var missing []string
 	for _, m := range l.ServersOf(site) {
 		if !slices.ContainsFunc(waiting, func(name string) bool { return strings.EqualFold(name, m.Name) }) {
@@ -25,11 +25,11 @@ func (l *Ledger) Awaited(site Site, waiting []string) *Awaited {
 		return nil
 	}
 	slices.Sort(missing)
-	return &Awaited{Waiting: slices.Sorted(slices.Values(waiting)), Missing: missing}
+	return &BootstrapWait{Waiting: slices.Sorted(slices.Values(waiting)), Missing: missing}
 }
 
 // Conditions lists the missing servers and explains how to proceed without them. The receiver may be nil.
-func (a *Awaited) Conditions() (l condition.List) {
+func (a *BootstrapWait) Conditions() (l condition.List) {
 	if a == nil {
 		return nil
 	}

@@ -116,8 +116,8 @@ func (id *Identity) SignOwn(now time.Time) error {
 	return err
 }
 
-// Founding describes the first server of a federation.
-type Founding struct {
+// Founder describes the first server of a federation.
+type Founder struct {
 	Name, Datacenter, Domain string
 	Services                 []string // the services that it may register
 	// The following fields are set only for a cluster that exists already.
@@ -126,7 +126,7 @@ type Founding struct {
 }
 
 // Found creates a federation and returns the identity of its first server.
-func Found(f Founding, now time.Time) (*Identity, error) {
+func Found(f Founder, now time.Time) (*Identity, error) {
 	l, err := (&Ledger{Domain: f.Domain}).NextRoot(now, false)
 	if err != nil {
 		return nil, err

@@ -148,8 +148,8 @@ func unite[V any](have *map[string]V, more map[string]V, merge func(have map[str
 	return changed
 }
 
-// Stored is the copy of a ledger in raft, and therefore in snapshots. Machine records are stored as separate objects.
-type Stored struct {
+// StoredLedger is the copy of a ledger in raft, and therefore in snapshots. Machine records are stored as separate objects.
+type StoredLedger struct {
 	Site   Site
 	Ledger Ledger
 }

@@ -107,7 +107,7 @@ func (l *Ledger) TrustsServer(site Site, name string) bool {
 
 // Backup holds the enrolment data in a snapshot.
 type Backup struct {
-	Stored
+	StoredLedger
 	Machines    []*Machine
 	Invitations []string // their IDs
 	Servers     []string // the server ports of the site's servers

@@ -7,7 +7,7 @@ import (
 )
 
 func backupOf(id *Identity) *Backup {
-	return &Backup{Stored: Stored{Site: id.Self.Site, Ledger: *id.Ledger}}
+	return &Backup{StoredLedger: StoredLedger{Site: id.Self.Site, Ledger: *id.Ledger}}
 }
 
 // TestLaterRebuildWins rebuilds a site twice from one snapshot, the second time with a clock that is a year behind.

@@ -12,11 +12,11 @@ type Status struct {
 	Machine              Machine
 	Root                 string // the KeyID of the newest root
 	Expires, RootExpires time.Time
-	Clock                Clock    `json:",omitzero"`
-	Awaited              *Awaited `json:",omitempty"`
-	Unsaved              bool     // the last change is not on the disk
-	Refusals             []string // why servers refuse this machine
-	RevokedServers       []string `json:",omitempty"` // see Ledger.RevokedServers
+	Clock                Clock          `json:",omitzero"`
+	Awaited              *BootstrapWait `json:",omitempty"`
+	Unsaved              bool           // the last change is not on the disk
+	Refusals             []string       // why servers refuse this machine
+	RevokedServers       []string       `json:",omitempty"` // see Ledger.RevokedServers
 
 	// The following fields are set only on servers.
 	Rebuild   RebuildState `json:",omitempty"`

@@ -21,7 +21,7 @@ func must[T any](v T, err error) T {
 func epoch() time.Time { return time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 func founder() *Identity {
-	return must(Found(Founding{Name: "fra1", Datacenter: "fra", Domain: "consul"}, epoch()))
+	return must(Found(Founder{Name: "fra1", Datacenter: "fra", Domain: "consul"}, epoch()))
 }
 
 func parsed(chain ...[]byte) []*x509.Certificate {

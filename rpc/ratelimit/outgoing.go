@@ -11,8 +11,8 @@ import (
 	"consul.internal/rpc"
 )
 
-// Outgoing limits the requests that an agent sends to servers.
-type Outgoing struct {
+// OutgoingLimiter limits the requests that an agent sends to servers.
+type OutgoingLimiter struct {
 	metrics *metrics.Registry
 	limit   atomic.Pointer[outgoingRate]
 }
@@ -25,14 +25,14 @@ type outgoingRate struct {
 
 // NewOutgoing returns a limiter with the given rate and burst size. A negative rate disables
 // limiting.
-func NewOutgoing(perSecond float64, burst int, m *metrics.Registry) *Outgoing {
-	o := &Outgoing{metrics: m}
+func NewOutgoing(perSecond float64, burst int, m *metrics.Registry) *OutgoingLimiter {
+	o := &OutgoingLimiter{metrics: m}
 	o.Reload(perSecond, burst)
 	return o
 }
 
 // Reload replaces the rate and burst size. If both are unchanged, the limiter keeps its state.
-func (o *Outgoing) Reload(perSecond float64, burst int) {
+func (o *OutgoingLimiter) Reload(perSecond float64, burst int) {
 	if old := o.limit.Load(); old != nil && old.perSecond == perSecond && old.burst == burst {
 		return
 	}
@@ -40,14 +40,14 @@ func (o *Outgoing) Reload(perSecond float64, burst int) {
 }
 
 // Caller wraps next so that its calls are subject to o's limit.
-func (o *Outgoing) Caller(next rpc.Caller) rpc.Caller { return outgoing{o, next} }
+func (o *OutgoingLimiter) Caller(next rpc.Caller) rpc.Caller { return limitedCaller{o, next} }
 
-type outgoing struct {
-	o    *Outgoing
+type limitedCaller struct {
+	o    *OutgoingLimiter
 	next rpc.Caller
 }
 
-func (c outgoing) Call(ctx context.Context, method string, in, out any) error {
+func (c limitedCaller) Call(ctx context.Context, method string, in, out any) error {
 	if !c.o.limit.Load().rate.Allow(time.Now()) {
 		c.o.metrics.Counter(metrics.ClientRPCExceeded).Inc()
 		return fault.Newf(fault.RateLimited, "RPC rate limit exceeded")

@@ -294,6 +294,6 @@ func TestACLsOfPrimary(t *testing.T) {
 		t.Error("the policy was written in the wrong datacenter")
 	}
 	servertest.Denied(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{
-		ACLWrite: rpc.ACLWrite{Target: servertest.By(servertest.Master), Forwarding: rpc.Forwarding{Forwarded: true}},
+		ACLWrite: rpc.ACLWrite{Target: servertest.By(servertest.Master), ForwardFlag: rpc.ForwardFlag{Forwarded: true}},
 	}, fault.Invalid, "primary_datacenter")
 }

@@ -29,9 +29,9 @@ type loginOps struct {
 
 // verifier verifies the bearer tokens of an auth method.
 type verifier interface {
-	Prove(ctx context.Context, token string) (*acl.Proven, error)
+	Prove(ctx context.Context, token string) (*acl.VerifiedIdentity, error)
 	// Sample returns a placeholder identity that sets every variable available to binding rules.
-	Sample() *acl.Proven
+	Sample() *acl.VerifiedIdentity
 }
 
 // newVerifier returns the verifier for a method's type and configuration.
@@ -158,7 +158,7 @@ func (o *loginOps) login(ctx context.Context, in *rpc.ACLLoginRequest) (*rpc.ACL
 
 // newLoginToken returns a token with everything that the binding rules of m grant to the
 // identity p. It returns an error if they grant nothing.
-func (o *loginOps) newLoginToken(m *acl.AuthMethod, p *acl.Proven) (*acl.Token, error) {
+func (o *loginOps) newLoginToken(m *acl.AuthMethod, p *acl.VerifiedIdentity) (*acl.Token, error) {
 	now := o.acls()
 	t := &acl.Token{AuthMethod: m.Name, Local: m.TokenLocality != acl.GlobalTokens}
 	if !t.Local && !o.IsPrimary() { // replication would delete the token

@@ -48,20 +48,20 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 		return nil, fault.Newf(fault.NotFound, "ACL not found")
 	}
 	policies := token.Grants(now).Policies
-	said := acl.Resolved{Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
+	said := acl.Resolution{Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
 	return resolveReply(said, in), nil
 }
 
 // resolveReply builds the reply for a resolved token. Unless the request sets Verbatim, it converts the policies to a form that
 // release 0.2.0 can parse.
-func resolveReply(said acl.Resolved, in *rpc.ACLResolveRequest) *rpc.ACLResolveReply {
+func resolveReply(said acl.Resolution, in *rpc.ACLResolveRequest) *rpc.ACLResolveReply {
 	if !in.Verbatim {
 		said.Policies = slices.Clone(said.Policies)
 		for i, p := range said.Policies {
 			said.Policies[i] = p.Portable()
 		}
 	}
-	return &rpc.ACLResolveReply{Resolved: said}
+	return &rpc.ACLResolveReply{Resolution: said}
 }
 
 // lacks returns the subset of the listed permissions that the request's token does not have. It is routed like any read, so that
@@ -83,7 +83,7 @@ func (s *Ops) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLacks
 
 // AskPrimary returns a function that resolves tokens at the primary datacenter.
 func AskPrimary(remote rpc.Caller, primary func() string) acl.Ask {
-	return func(ctx context.Context, secret string) (*acl.Resolved, error) {
+	return func(ctx context.Context, secret string) (*acl.Resolution, error) {
 		ctx, cancel := context.WithTimeout(ctx, backend.PrimaryTimeout)
 		defer cancel()
 		out, err := rpc.Call(ctx, remote, rpc.ACLResolve, &rpc.ACLResolveRequest{
@@ -92,6 +92,6 @@ func AskPrimary(remote rpc.Caller, primary func() string) acl.Ask {
 		if err != nil {
 			return nil, err
 		}
-		return &out.Resolved, nil
+		return &out.Resolution, nil
 	}
 }

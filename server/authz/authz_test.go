@@ -169,7 +169,7 @@ func TestFilterOf(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{Enabled: true, Datacenter: "dc1"}, emptyStore(t), nil)
 		ends := time.Now().Add(time.Hour)
-		token := &acl.Resolved{Ends: &ends, Policies: []*acl.Policy{{ID: "p", Rules: writeWeb}}}
+		token := &acl.Resolution{Ends: &ends, Policies: []*acl.Policy{{ID: "p", Rules: writeWeb}}}
 		f, err := r.FilterOf(token)
 		if err != nil || !f.Service("web") || f.Service("db") || f.Node("n1") {
 			t.Fatalf("under deny: %+v, %v", f, err)

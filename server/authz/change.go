@@ -182,11 +182,11 @@ func (v ChangeAuthorizer) List(prefix string) error {
 
 // Ops returns a transaction's permitted operations and an error for each denied write. Denied reads are dropped silently, like
 // unreadable items in other results. They yield errors only if the whole transaction consists of denied reads.
-func (v ChangeAuthorizer) Ops(ops []kv.Op) (permitted []kv.Op, failed kv.Failed) {
+func (v ChangeAuthorizer) Ops(ops []kv.Op) (permitted []kv.Op, failed kv.TxnError) {
 	// Services that earlier operations register are not in the catalog yet.
 	fresh := map[[2]string]*catalog.Service{}
 	permitted = slices.Clone(ops)
-	var hidden kv.Failed
+	var hidden kv.TxnError
 	for i := range ops {
 		err := v.needOp(&ops[i], fresh)
 		switch {

@@ -73,7 +73,7 @@ func (r *Authorizer) SubscriberFilter(ctx context.Context, secret string) (view.
 }
 
 // FilterOf returns the name filter for a token, from an earlier reply of the primary datacenter.
-func (r *Authorizer) FilterOf(said *acl.Resolved) (view.Filter, error) {
+func (r *Authorizer) FilterOf(said *acl.Resolution) (view.Filter, error) {
 	grants := acl.Grants{Policies: said.Policies}
 	a, err := grants.Authorizer(r.cfg.Datacenter, r.cfg.Options)
 	blocked := r.store.State().ACLs(nil).Block(said.Accessor) != nil

@@ -33,7 +33,7 @@ func TestNameFilterAwaitsData(t *testing.T) {
 			if err := st.Open(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			primary, err := acl.NewResolver(acl.ResolverConfig{}, func(context.Context, string) (*acl.Resolved, error) { return nil, primarySays })
+			primary, err := acl.NewResolver(acl.ResolverConfig{}, func(context.Context, string) (*acl.Resolution, error) { return nil, primarySays })
 			if err != nil {
 				t.Fatal(err)
 			}

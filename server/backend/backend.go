@@ -23,7 +23,7 @@ type Backend struct {
 	Deps
 	Config Config
 	// Followed is set only if the Backend answers for a followed Consul cluster; see Following.
-	Followed *Followed
+	Followed *FollowedCatalog
 
 	guard    Guard
 	handlers map[string]handler
@@ -67,7 +67,7 @@ func New(cfg Config, deps Deps, primary *acl.Resolver) *Backend {
 func (s *Backend) SetGuard(g Guard) { s.guard = g }
 
 // Following returns a copy of s, without handlers, that reads the catalog of the followed Consul cluster f.
-func (s *Backend) Following(f Followed) *Backend {
+func (s *Backend) Following(f FollowedCatalog) *Backend {
 	there := *s
 	there.Config.Datacenter, there.Followed, there.handlers = f.Datacenter, &f, map[string]handler{}
 	return &there

@@ -13,7 +13,7 @@ func Forward[In, Out any](ctx context.Context, s *Backend, m rpc.Method[In, Out]
 	there := *in // copy, because the router may retry the original request
 	request, ok := any(&there).(rpc.Forwardable)
 	if !ok {
-		return nil, fault.Newf(fault.Invalid, "bug: the request of %s does not embed rpc.Forwarding; please report this", m.Name)
+		return nil, fault.Newf(fault.Invalid, "bug: the request of %s does not embed rpc.ForwardFlag; please report this", m.Name)
 	}
 	token, again := rpc.Readdress(request, s.Primary())
 	if again {

@@ -146,8 +146,8 @@ func (s *Backend) maxWait(opts *rpc.ReadOptions) time.Duration {
 	return wait + rand.N(wait/jitterFraction+1)
 }
 
-// Followed is this server's replica of an external Consul datacenter's catalog.
-type Followed struct {
+// FollowedCatalog is this server's replica of an external Consul datacenter's catalog.
+type FollowedCatalog struct {
 	Datacenter string
 	State      *state.State
 	Loaded     func() bool

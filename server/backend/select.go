@@ -39,15 +39,15 @@ func SortByDistance[T any](s *Backend, opts *rpc.ReadOptions, items []T, node fu
 	if distance == nil {
 		return items
 	}
-	type ranked struct {
+	type rankedItem struct {
 		item     T
 		distance float64
 	}
-	list := make([]ranked, len(items))
+	list := make([]rankedItem, len(items))
 	for i, item := range items {
-		list[i] = ranked{item, distance(node(item))}
+		list[i] = rankedItem{item, distance(node(item))}
 	}
-	slices.SortStableFunc(list, func(a, b ranked) int { return cmp.Compare(a.distance, b.distance) })
+	slices.SortStableFunc(list, func(a, b rankedItem) int { return cmp.Compare(a.distance, b.distance) })
 	sorted := make([]T, len(list))
 	for i, p := range list {
 		sorted[i] = p.item

@@ -152,7 +152,7 @@ func TestConfigReplication(t *testing.T) {
 			t.Errorf("after the leadership: %+v", c)
 		}
 		// A datacenter that considers a secondary the primary gets an error.
-		if err := apply(&rpc.ConfigApplyRequest{Kind: "mesh", Name: "mesh", Forwarding: rpc.Forwarding{Forwarded: true}}); !errors.Is(err, fault.Invalid) {
+		if err := apply(&rpc.ConfigApplyRequest{Kind: "mesh", Name: "mesh", ForwardFlag: rpc.ForwardFlag{Forwarded: true}}); !errors.Is(err, fault.Invalid) {
 			t.Errorf("forwarded in a circle: %v", err)
 		}
 	})

@@ -92,7 +92,7 @@ func decodeNew(before, now []*generic.Object) (records []*trust.Machine) {
 }
 
 func (s *Ops) storedLedger() (_ *trust.Ledger, ours bool) {
-	var stored trust.Stored
+	var stored trust.StoredLedger
 	_, o := s.Store.State().Object(nil, trust.KindLedger, trust.KindLedger)
 	if o == nil || json.Unmarshal(o.Value, &stored) != nil {
 		return nil, false
@@ -147,7 +147,7 @@ func (s *Ops) commit(ctx context.Context, more *trust.Ledger) error {
 			return err
 		}
 	}
-	stored := trust.Stored{Site: id.Self.Site, Ledger: *l}
+	stored := trust.StoredLedger{Site: id.Self.Site, Ledger: *l}
 	stored.Ledger.Servers, stored.Ledger.Clients = nil, nil
 	if err := put(ctx, s, trust.KindLedger, trust.KindLedger, &stored); err != nil {
 		return err
@@ -198,7 +198,7 @@ func (s *Ops) putMissing(ctx context.Context, l *trust.Ledger) error {
 }
 
 // put stores a value, unless the object already has that value.
-func put[V trust.Machine | trust.Stored | trust.Invitation](ctx context.Context, s *Ops, kind, name string, v *V) error {
+func put[V trust.Machine | trust.StoredLedger | trust.Invitation](ctx context.Context, s *Ops, kind, name string, v *V) error {
 	value, err := json.Marshal(v)
 	if _, old := s.Store.State().Object(nil, kind, name); err != nil || (old != nil && bytes.Equal(old.Value, value)) {
 		return err

@@ -53,7 +53,7 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 
 // run performs the undo with a preview. It begins with a dry run, because the risks can be found only before the write. The preview
 // only adds notes: the write itself refuses an object that has changed.
-func (u *undoing) run(ctx context.Context, dryRun bool) error {
+func (u *undoWriter) run(ctx context.Context, dryRun bool) error {
 	if err := u.write(store.WithUndo(ctx, store.Undo{Revision: u.r, DryRun: true})); err != nil && !errors.Is(err, store.ErrDryRun) {
 		return err
 	}
@@ -73,7 +73,7 @@ func (u *undoing) run(ctx context.Context, dryRun bool) error {
 const previewWait = 2 * time.Second
 
 // noteRisks adds the warnings that the same change would produce if it were made with its usual command.
-func (u *undoing) noteRisks(ctx context.Context) {
+func (u *undoWriter) noteRisks(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, previewWait)
 	defer cancel()
 	e, err := rpc.Call(ctx, u, rpc.ChangePreview, &rpc.PreviewRequest{Target: u.target, Change: *u.change})
@@ -97,8 +97,8 @@ func (u *undoing) noteRisks(ctx context.Context) {
 	}
 }
 
-// undoing writes the former version of one revision, through the operation that a user would call.
-type undoing struct {
+// undoWriter writes the former version of one revision, through the operation that a user would call.
+type undoWriter struct {
 	*Ops
 	rpc.UndoReply
 	r        *history.Revision
@@ -107,23 +107,23 @@ type undoing struct {
 	change   *preview.Change // the write, if it can take an answer away
 }
 
-func (s *Ops) newUndoing(v *authz.Filter, r *history.Revision, target rpc.Target) *undoing {
-	return &undoing{Ops: s, r: r, target: target, restores: v.Authorizer.Allowed(acl.ACL, "", acl.Write)}
+func (s *Ops) newUndoing(v *authz.Filter, r *history.Revision, target rpc.Target) *undoWriter {
+	return &undoWriter{Ops: s, r: r, target: target, restores: v.Authorizer.Allowed(acl.ACL, "", acl.Write)}
 }
 
-func (u *undoing) note(format string, args ...any) {
+func (u *undoWriter) note(format string, args ...any) {
 	u.Effect.Notes = append(u.Effect.Notes, fmt.Sprintf(format, args...))
 }
 
 // former decodes the version before the change.
-func (u *undoing) former(into any) error {
+func (u *undoWriter) former(into any) error {
 	if err := json.Unmarshal(u.r.Before.JSON, into); err != nil {
 		return fault.Newf(fault.Invalid, "the former version of %s cannot be decoded, so write it by hand: %w", u.Effect.Subject(), err)
 	}
 	return nil
 }
 
-func (u *undoing) write(ctx context.Context) error {
+func (u *undoWriter) write(ctx context.Context) error {
 	switch {
 	case !u.r.Versioned():
 		return fault.Newf(fault.Conflict, "the history keeps no version of %s, because it has a secret or the change was too large: "+
@@ -147,7 +147,7 @@ func (u *undoing) write(ctx context.Context) error {
 	return u.zone(ctx)
 }
 
-func (u *undoing) configEntry(ctx context.Context) error {
+func (u *undoWriter) configEntry(ctx context.Context) error {
 	in := &rpc.ConfigApplyRequest{Target: u.target, Kind: u.r.ID, Name: u.r.Name}
 	in.Restore = u.restores && in.Kind == configentry.KindServiceIntentions
 	in.Forwarded = true // after a promotion in this moment, the write must not reach the new primary as an ordinary one
@@ -166,8 +166,8 @@ func (u *undoing) configEntry(ctx context.Context) error {
 	return err
 }
 
-func (u *undoing) policyOrRole(ctx context.Context) (err error) {
-	write := rpc.ACLWrite{Target: u.target, Forwarding: rpc.Forwarding{Forwarded: true}, Restore: true}
+func (u *undoWriter) policyOrRole(ctx context.Context) (err error) {
+	write := rpc.ACLWrite{Target: u.target, ForwardFlag: rpc.ForwardFlag{Forwarded: true}, Restore: true}
 	switch created := u.r.Verb == history.Created; {
 	case created && u.r.Kind == history.Policy:
 		_, err = rpc.Call(ctx, u, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: write, ID: u.r.ID})
@@ -187,7 +187,7 @@ func (u *undoing) policyOrRole(ctx context.Context) (err error) {
 	return err
 }
 
-func (u *undoing) query(ctx context.Context) error {
+func (u *undoWriter) query(ctx context.Context) error {
 	if bytes.Equal(u.r.Before.JSON, u.r.After.JSON) {
 		return fault.Newf(fault.Conflict, "only the token of %s has changed, and the history keeps no tokens: set it again", u.Effect.Subject())
 	}
@@ -222,7 +222,7 @@ func (u *undoing) query(ctx context.Context) error {
 	return err
 }
 
-func (u *undoing) drain(ctx context.Context) error {
+func (u *undoWriter) drain(ctx context.Context) error {
 	if u.r.Verb == history.Created {
 		_, err := rpc.Call(ctx, u, rpc.DrainCancel, &rpc.DrainCancelRequest{Target: u.target, ID: u.r.ID})
 		return err

@@ -19,7 +19,7 @@ const (
 )
 
 // noteAuthors warns that the authors can repeat their changes, and says how to stop them.
-func (u *undoing) noteAuthors(v *authz.Filter, in *rpc.UndoRecordsRequest, net history.Net) {
+func (u *undoWriter) noteAuthors(v *authz.Filter, in *rpc.UndoRecordsRequest, net history.Net) {
 	var authors []history.Author
 	for _, r := range slices.Backward(net.Selected) {
 		a := entryFor(v, r, "").Author
@@ -40,7 +40,7 @@ func (u *undoing) noteAuthors(v *authz.Filter, in *rpc.UndoRecordsRequest, net h
 }
 
 // howToStop returns advice on stopping an author. It suggests blocking a token only if the operator can do without that token.
-func (u *undoing) howToStop(v *authz.Filter, in *rpc.UndoRecordsRequest, a history.Author) string {
+func (u *undoWriter) howToStop(v *authz.Filter, in *rpc.UndoRecordsRequest, a history.Author) string {
 	const shared = "It uses %s, and a block of that token could lock you out. Stop the program itself, and give it a token of its own."
 	switch {
 	case a.Via == history.ViaUpdate:
@@ -78,7 +78,7 @@ func (s *Ops) isInitialManagement(accessor string) bool {
 }
 
 // noteNoMatch reports that a selection matches no change, and lists who changed the zone during that period.
-func (u *undoing) noteNoMatch(v *authz.Filter, journal *history.Journal, z *dnszone.Zone, s history.Selection) {
+func (u *undoWriter) noteNoMatch(v *authz.Filter, journal *history.Journal, z *dnszone.Zone, s history.Selection) {
 	by := ""
 	switch s.Author.Via {
 	case history.ViaToken:

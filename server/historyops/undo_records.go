@@ -100,7 +100,7 @@ func (s *Ops) zoneToRepair(v *authz.Filter, in *rpc.UndoRecordsRequest) (*dnszon
 }
 
 // combine returns the part of net that can be undone, as a single revision. That revision has the number of the newest selected revision.
-func combine(v *authz.Filter, z *dnszone.Zone, net history.Net, refused map[dnszone.Key]string) (*history.Revision, []history.Skipped) {
+func combine(v *authz.Filter, z *dnszone.Zone, net history.Net, refused map[dnszone.Key]string) (*history.Revision, []history.SkippedSet) {
 	r := &history.Revision{Kind: history.Record, Verb: history.Changed, Name: dnszone.Display(z.Name)}
 	if len(net.Selected) > 0 {
 		r.Number = net.Selected[len(net.Selected)-1].Number
@@ -109,7 +109,7 @@ func combine(v *authz.Filter, z *dnszone.Zone, net history.Net, refused map[dnsz
 	for _, set := range net.Sets {
 		removed[set.Key] = set.Before == nil && !set.Overwritten
 	}
-	skipped := []history.Skipped{}
+	skipped := []history.SkippedSet{}
 	for _, set := range net.Sets {
 		reason := refused[set.Key]
 		excludes := func(other *dnszone.Set) bool {
@@ -125,7 +125,7 @@ func combine(v *authz.Filter, z *dnszone.Zone, net history.Net, refused map[dnsz
 			reason = "the name now has a record of a type that excludes this one"
 		}
 		if reason != "" {
-			skipped = append(skipped, history.Skipped{Field: set.Key.String(), Reason: reason})
+			skipped = append(skipped, history.SkippedSet{Field: set.Key.String(), Reason: reason})
 			continue
 		}
 		if set.Before != nil {
@@ -139,7 +139,7 @@ func combine(v *authz.Filter, z *dnszone.Zone, net history.Net, refused map[dnsz
 }
 
 // noteGaps reports the changes that the undo does not revert.
-func (u *undoing) noteGaps(net history.Net) {
+func (u *undoWriter) noteGaps(net history.Net) {
 	if !net.LostUntil.IsZero() {
 		u.note(`The history is incomplete: it may lack changes up to %s, or their authors. To get those records back, `+
 			`use "consul snapshot restore -only".`, net.LostUntil.Format(time.RFC3339))

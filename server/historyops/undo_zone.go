@@ -10,11 +10,11 @@ import (
 )
 
 // zone undoes the change of a zone or of records. The serial moves forward as with any write.
-func (u *undoing) zone(ctx context.Context) error {
-	in := &rpc.ZoneApplyRequest{Target: u.target, Forwarding: rpc.Forwarding{Forwarded: true}, Zone: u.r.Name + "."}
+func (u *undoWriter) zone(ctx context.Context) error {
+	in := &rpc.ZoneApplyRequest{Target: u.target, ForwardFlag: rpc.ForwardFlag{Forwarded: true}, Zone: u.r.Name + "."}
 	if u.r.Kind == history.Zone {
 		if u.r.Verb == history.Created {
-			return u.deleteZone(ctx, &rpc.ZoneDeleteRequest{Target: in.Target, Forwarding: in.Forwarding, Zone: in.Zone})
+			return u.deleteZone(ctx, &rpc.ZoneDeleteRequest{Target: in.Target, ForwardFlag: in.ForwardFlag, Zone: in.Zone})
 		}
 		in.Settings, in.Create = new(dnszone.Settings), u.r.Verb == history.Deleted
 		if err := u.former(in.Settings); err != nil {
@@ -42,7 +42,7 @@ func (u *undoing) zone(ctx context.Context) error {
 	return err
 }
 
-func (u *undoing) noteLostKeys(former *dnszone.Settings) {
+func (u *undoWriter) noteLostKeys(former *dnszone.Settings) {
 	for _, name := range u.r.LostKeys {
 		u.note(`The zone comes back without its TSIG key %s. Create the key again with "consul dns key create".`, dnszone.Display(name))
 	}
@@ -51,7 +51,7 @@ func (u *undoing) noteLostKeys(former *dnszone.Settings) {
 	}
 }
 
-func (u *undoing) deleteZone(ctx context.Context, in *rpc.ZoneDeleteRequest) error {
+func (u *undoWriter) deleteZone(ctx context.Context, in *rpc.ZoneDeleteRequest) error {
 	_, keys := u.Store.State().TSIGKeys(nil)
 	for _, k := range keys {
 		if k.BelongsTo(in.Zone) {

@@ -108,7 +108,7 @@ func (r *Reconciler) keepIfHalfReached(ctx context.Context, name string) {
 // keep records that a member is passing only because it answers pings.
 func (r *Reconciler) keep(ctx context.Context, m Member) {
 	r.pings.watch(m, true)
-	r.pings.update(m, func(w *watched) { w.kept, w.probed, w.returning = true, time.Now(), time.Time{} })
+	r.pings.update(m, func(w *watchedNode) { w.kept, w.probed, w.returning = true, time.Now(), time.Time{} })
 	node, _, _ := r.lookup(ctx, m.Name)
 	// If the addresses differ, gossip fails because the pool has an outdated address, so skip the firewall warning.
 	moving := node != nil && node.Address != m.Address
@@ -139,7 +139,7 @@ func (r *Reconciler) gossipPort(m Member) int {
 
 // release undoes keep: the member's health depends on gossip again, rather than on server pings.
 func (r *Reconciler) release(m Member) {
-	r.pings.update(m, func(w *watched) { w.kept = false })
+	r.pings.update(m, func(w *watchedNode) { w.kept = false })
 	r.recheckSoon(m.Name)
 	notify.Signal(r.pings.news)
 }
@@ -173,7 +173,7 @@ func (r *Reconciler) checkKept(ctx context.Context, m Member) {
 // revive marks a watched, critical member passing if it has answered a gossip probe (reachable) or a server's ping. It reports
 // whether the member was marked passing.
 func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool, error) {
-	w := r.pings.update(m, func(w *watched) {
+	w := r.pings.update(m, func(w *watchedNode) {
 		if !reachable && !w.answers() {
 			w.returning = time.Time{}
 		} else if w.returning.IsZero() {
@@ -197,7 +197,7 @@ func (r *Reconciler) revive(ctx context.Context, m Member, reachable bool) (bool
 	if err := r.alive(ctx, m, true); err != nil {
 		return false, err
 	}
-	r.pings.update(m, func(w *watched) { w.returning = time.Time{} })
+	r.pings.update(m, func(w *watchedNode) { w.returning = time.Time{} })
 	if !reachable {
 		r.keep(ctx, m)
 	}

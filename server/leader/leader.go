@@ -97,7 +97,7 @@ type Reconciler struct {
 	recheck map[string]bool // members to check again after retryPause
 	seen    map[string]bool // names of all members ever seen in the pool
 
-	restarts map[string]restartSeen // keyed by member name
+	restarts map[string]restartNotice // keyed by member name
 	// mayBeFormer holds the names of all live members; see mayBeFormerName.
 	mayBeFormer map[string]bool
 
@@ -251,7 +251,7 @@ func (r *Reconciler) probeKept(ctx context.Context, m Member) error {
 	if r.Reachable(ctx, m) {
 		r.release(m)
 	} else {
-		r.pings.update(m, func(w *watched) { w.probed = time.Now() })
+		r.pings.update(m, func(w *watchedNode) { w.probed = time.Now() })
 	}
 	return nil
 }

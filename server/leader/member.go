@@ -242,7 +242,7 @@ func (r *Reconciler) critical(ctx context.Context, n *catalog.Node) error {
 	}
 	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
 	if err == nil {
-		r.pings.update(Member{Name: n.Name}, func(w *watched) { *w = watched{Member: w.Member, since: time.Now(), pass: w.pass} })
+		r.pings.update(Member{Name: n.Name}, func(w *watchedNode) { *w = watchedNode{Member: w.Member, since: time.Now(), pass: w.pass} })
 	}
 	return err
 }

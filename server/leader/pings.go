@@ -32,8 +32,8 @@ const (
 	moveWait, movePerNode = 2 * time.Second, 2 * time.Millisecond
 )
 
-// watched is a node that the servers ping, because gossip does not reach it or because it is recovering from an outage.
-type watched struct {
+// watchedNode is a node that the servers ping, because gossip does not reach it or because it is recovering from an outage.
+type watchedNode struct {
 	Member
 	since     time.Time // when watching began; earlier answers are ignored
 	heard     time.Time // time of the last answer; zero if there is none
@@ -45,18 +45,18 @@ type watched struct {
 	pass      int       // number of the last reconciliation that needed the entry; 0 if only checkSuspect needs it
 }
 
-func (w *watched) answers() bool { return !w.heard.IsZero() && time.Since(w.heard) < pingSilence }
+func (w *watchedNode) answers() bool { return !w.heard.IsZero() && time.Since(w.heard) < pingSilence }
 
 // pings tracks which watched nodes answer the pings of any server. In a healthy cluster it is empty and idle. The zero value is
 // ready for use.
 type pings struct {
 	mu      sync.Mutex
-	nodes   map[string]*watched  // by folded name
-	replied map[string]time.Time // when each server last replied, by node ID
-	asking  map[string]bool      // servers with a call in progress
-	pass    int                  // counts reconciliations
-	added   chan struct{}        // signals a new entry; nil until Run
-	news    chan struct{}        // signals an answer that a reconciliation must act on; nil until Run
+	nodes   map[string]*watchedNode // by folded name
+	replied map[string]time.Time    // when each server last replied, by node ID
+	asking  map[string]bool         // servers with a call in progress
+	pass    int                     // counts reconciliations
+	added   chan struct{}           // signals a new entry; nil until Run
+	news    chan struct{}           // signals an answer that a reconciliation must act on; nil until Run
 }
 
 // watch starts pinging a member. If reconciling is set, the entry lasts as long as every reconciliation calls watch for it again.
@@ -65,11 +65,11 @@ func (p *pings) watch(m Member, reconciling bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.nodes == nil {
-		p.nodes = map[string]*watched{}
+		p.nodes = map[string]*watchedNode{}
 	}
 	w := p.nodes[catalog.Fold(m.Name)]
 	if w == nil || w.ID != m.ID {
-		w = &watched{Member: m, since: time.Now()}
+		w = &watchedNode{Member: m, since: time.Now()}
 		p.nodes[catalog.Fold(m.Name)] = w
 		notify.Signal(p.added)
 	}
@@ -79,19 +79,19 @@ func (p *pings) watch(m Member, reconciling bool) {
 }
 
 // update changes the entry of a member, if there is one, and returns a copy of it.
-func (p *pings) update(m Member, change func(*watched)) watched {
+func (p *pings) update(m Member, change func(*watchedNode)) watchedNode {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w := p.nodes[catalog.Fold(m.Name)]
 	if w == nil || (m.ID != "" && w.ID != m.ID) {
-		return watched{}
+		return watchedNode{}
 	}
 	change(w)
 	return *w
 }
 
 // of returns a copy of a member's entry, which is zero if it is not watched.
-func (p *pings) of(m Member) watched { return p.update(m, func(*watched) {}) }
+func (p *pings) of(m Member) watchedNode { return p.update(m, func(*watchedNode) {}) }
 
 // endSuspicion stops pinging a suspect, unless a reconciliation also watches it.
 func (p *pings) endSuspicion(name string) {
@@ -131,7 +131,7 @@ func (p *pings) withinMove(lost time.Time) bool {
 // mayMove reports whether a node's agent may be switching from an unresponsive server to another server. For the servers in
 // longGone, which have been silent for moveWait, it also requires evidence that gossip misses live members: some other watched node
 // must answer pings. A machine that dies together with a server therefore stays in DNS for no more than moveWait on this account.
-func (p *pings) mayMove(w watched, servers map[string]rpc.Caller, longGone []string) bool {
+func (p *pings) mayMove(w watchedNode, servers map[string]rpc.Caller, longGone []string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var silent, recent bool
@@ -152,7 +152,7 @@ func (p *pings) mayMove(w watched, servers map[string]rpc.Caller, longGone []str
 }
 
 // timeLeft returns how long a kept node still has to answer a ping. mu must be held.
-func (p *pings) timeLeft(w *watched) time.Duration {
+func (p *pings) timeLeft(w *watchedNode) time.Duration {
 	left := pingSilence - time.Since(w.heard)
 	if w.by != w.ID && time.Since(p.replied[w.by]) > pingEvery {
 		left += p.moveTime() // the node's server is unresponsive too, so allow time to reconnect
@@ -162,7 +162,7 @@ func (p *pings) timeLeft(w *watched) time.Duration {
 
 // overdue reports whether a member is kept and has not answered a ping in time.
 func (p *pings) overdue(m Member) (over bool) {
-	p.update(m, func(w *watched) { over = w.kept && p.timeLeft(w) <= 0 })
+	p.update(m, func(w *watchedNode) { over = w.kept && p.timeLeft(w) <= 0 })
 	return over
 }
 

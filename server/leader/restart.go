@@ -6,8 +6,8 @@ import "time"
 // marked critical. During that time its services keep running without health checks.
 const restartGrace = 10 * time.Second
 
-// restartSeen records when the leader learned of an announced restart.
-type restartSeen struct {
+// restartNotice records when the leader learned of an announced restart.
+type restartNotice struct {
 	id string // see Member.Restart
 	at time.Time
 }
@@ -16,13 +16,13 @@ type restartSeen struct {
 func (r *Reconciler) noteRestarts(members []Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := map[string]restartSeen{}
+	now := map[string]restartNotice{}
 	for _, m := range members {
 		if m.Restart == "" {
 			continue
 		}
 		if now[m.Name] = r.restarts[m.Name]; now[m.Name].id != m.Restart {
-			now[m.Name] = restartSeen{m.Restart, time.Now()}
+			now[m.Name] = restartNotice{m.Restart, time.Now()}
 		}
 	}
 	r.restarts = now

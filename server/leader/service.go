@@ -20,7 +20,7 @@ const registerAttempts = 3
 // registerServer adds a live server's missing catalog entries: its node, its "consul" service and its health check. It skips the
 // check if passing is true. It writes the node and the service with check-and-set, because the server's agent writes them too.
 func (r *Reconciler) registerServer(ctx context.Context, m Member, passing bool) error {
-	var failed kv.Failed
+	var failed kv.TxnError
 	for range registerAttempts {
 		have, err := rpc.Call(ctx, r.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
 		if err != nil {

@@ -174,7 +174,7 @@ func (s *Replicator) reportUnreplicated(ctx context.Context, kind promotion.Kind
 	if !unsaved.Has(kind) { // another replication loop has saved the kind, and may have overwritten its objects already
 		return nil
 	}
-	var saved *promotion.Saved
+	var saved *promotion.SavedChanges
 	if len(changes) > 0 {
 		file, err := s.writeUnreplicated(changes, asPrimary)
 		if err != nil {

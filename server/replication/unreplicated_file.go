@@ -35,7 +35,7 @@ func (f *unreplicatedFile) begin() {
 
 // writeUnreplicated adds the changes of one kind to the file of unreplicated changes, which only its owner may read. The caller
 // holds s.unreplicated.writing.
-func (s *Replicator) writeUnreplicated(changes []unreplicatedChange, asPrimary bool) (promotion.Saved, error) {
+func (s *Replicator) writeUnreplicated(changes []unreplicatedChange, asPrimary bool) (promotion.SavedChanges, error) {
 	f, now := &s.unreplicated, time.Now().UTC()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -45,7 +45,7 @@ func (s *Replicator) writeUnreplicated(changes []unreplicatedChange, asPrimary b
 	others := slices.DeleteFunc(slices.Clone(f.changes), func(c unreplicatedChange) bool { return c.Kind == changes[0].Kind })
 	all := append(others, changes...)
 	slices.SortFunc(all, func(a, b unreplicatedChange) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID)) })
-	saved := promotion.Saved{Node: s.Config.Node, File: f.path, Changes: len(all), Copies: !asPrimary}
+	saved := promotion.SavedChanges{Node: s.Config.Node, File: f.path, Changes: len(all), Copies: !asPrimary}
 	for _, c := range all {
 		if c.Change == deleted {
 			saved.Deletions++
@@ -91,15 +91,15 @@ func (s *Replicator) newUnreplicatedPath(now time.Time) string {
 
 // savedFiles returns the files of unreplicated changes that no operator has dismissed yet. It includes the file named in the
 // promotion record, which a former primary fills in for compatibility with release 0.3.0.
-func (s *Replicator) savedFiles() []promotion.Saved {
+func (s *Replicator) savedFiles() []promotion.SavedChanges {
 	all := s.replica().Saved
 	if r := s.PromotionRecord(); r != nil && r.Saved != nil && !slices.ContainsFunc(all, r.Saved.SameFile) {
-		return slices.Concat(all, []promotion.Saved{*r.Saved})
+		return slices.Concat(all, []promotion.SavedChanges{*r.Saved})
 	}
 	return all
 }
 
-func (s *Replicator) describeSaved(saved promotion.Saved) string {
+func (s *Replicator) describeSaved(saved promotion.SavedChanges) string {
 	const remedy = "server %[3]s has them in %[4]s, where those marked Inherited may be outdated; " +
 		"repeat those that you need, then run in %[1]s: consul federation accept %[5]s"
 	text := "changes of the former primary %[1]s were never copied and are undone (%[2]s); " + remedy

@@ -185,7 +185,7 @@ func (c *Copier) Notify(name string) {
 
 // Accept commits the transfer with the given ID, which was held for an operator's approval.
 func (c *Copier) Accept(ctx context.Context, name, id string) error {
-	var held *fetched
+	var held *pendingTransfer
 	if f := c.worker(name); f != nil {
 		held = f.held.Load()
 	}

@@ -35,7 +35,7 @@ type worker struct {
 	notified chan struct{}
 	checked  chan bool     // receives whether the first check completed
 	idle     chan struct{} // holds a value while no check is running
-	held     atomic.Pointer[fetched]
+	held     atomic.Pointer[pendingTransfer]
 
 	// Only run uses the fields below.
 	contact  time.Time // time of this worker's last successful check, or zero
@@ -43,17 +43,17 @@ type worker struct {
 	warnings logx.Throttle
 }
 
-// fetched is a transfer that has yet to be committed.
-type fetched struct {
+// pendingTransfer is a transfer that has yet to be committed.
+type pendingTransfer struct {
 	copy    *dnszone.Copy
 	from    string
 	at      time.Time
 	outcome Outcome
-	held    dnszone.Held // set if an operator must accept the transfer
-	why     string       // why the transfer is held
+	held    dnszone.HeldTransfer // set if an operator must accept the transfer
+	why     string               // why the transfer is held
 }
 
-func (t *fetched) commit(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
+func (t *pendingTransfer) commit(z *dnszone.Zone, at dnszone.Stamp) (*dnszone.Patch, *dnszone.Zone, error) {
 	status := dnszone.CopyStatus{From: t.from}
 	timersOf(t.copy.SOA).note(&status, t.at)
 	return z.Copied(t.copy, status, at)
@@ -107,7 +107,7 @@ func (f *worker) check(ctx context.Context) (gap, interval time.Duration) {
 	case err != nil:
 		f.failed(Failed, err.Error())
 		if f.held.Load() == nil { // while a transfer is held, keep the error that says how to accept it
-			status.Held, status.Error = dnszone.Held{}, err.Error()
+			status.Held, status.Error = dnszone.HeldTransfer{}, err.Error()
 		}
 		interval = sleep.Doubled(f.failures, minInterval, times.retry)
 	case t != nil:
@@ -117,7 +117,7 @@ func (f *worker) check(ctx context.Context) (gap, interval time.Duration) {
 		gap, interval = heldGap, times.retry
 	default:
 		f.succeeded(z, nil)
-		status.Held, status.Error = dnszone.Held{}, ""
+		status.Held, status.Error = dnszone.HeldTransfer{}, ""
 	}
 	stored := time.Unix(int64(z.Copy.Contact), 0)
 	if status.Error == z.Copy.Error && f.contact.Sub(stored) < times.contactLag() {
@@ -147,7 +147,7 @@ func (f *worker) write(ctx context.Context, z *dnszone.Zone, change Change) erro
 
 // ask queries the zone's primaries in turn, and fetches the first newer version that it finds. It returns nil, nil if the zone is
 // up to date. It fetches a version with a lower serial only if no primary has the current serial or a higher one.
-func (f *worker) ask(ctx context.Context, z *dnszone.Zone) (*fetched, error) {
+func (f *worker) ask(ctx context.Context, z *dnszone.Zone) (*pendingTransfer, error) {
 	source := z.Settings.Source
 	key := f.deps.Key(source.Key)
 	if source.Key != "" && key == nil {
@@ -166,7 +166,7 @@ func (f *worker) ask(ctx context.Context, z *dnszone.Zone) (*fetched, error) {
 		switch newer := int32(serial - z.Serial); {
 		case err != nil:
 		case newer > 0, z.Empty(), newer == 0 && last < 0:
-			var t *fetched
+			var t *pendingTransfer
 			if t, err = f.fetch(ctx, c, serial); err == nil {
 				return t, nil
 			}
@@ -194,14 +194,14 @@ func (f *worker) ask(ctx context.Context, z *dnszone.Zone) (*fetched, error) {
 }
 
 // fetch transfers the zone from a primary that has announced a serial.
-func (f *worker) fetch(ctx context.Context, c *client, serial uint32) (*fetched, error) {
+func (f *worker) fetch(ctx context.Context, c *client, serial uint32) (*pendingTransfer, error) {
 	z := c.zone
 	release, err := f.slot(ctx, c.addr)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	t := &fetched{from: c.addr, outcome: Full}
+	t := &pendingTransfer{from: c.addr, outcome: Full}
 	// Use IXFR only with the primary that the current version came from. Use AXFR if records were omitted earlier, because IXFR
 	// cannot bring them back.
 	if z.Copy.From == c.addr && z.Copy.LeftOut == 0 && serial != z.Serial {
@@ -226,7 +226,7 @@ func (f *worker) fetch(ctx context.Context, c *client, serial uint32) (*fetched,
 }
 
 // succeeded records a successful check. t is nil if no transfer was needed.
-func (f *worker) succeeded(old *dnszone.Zone, t *fetched) {
+func (f *worker) succeeded(old *dnszone.Zone, t *pendingTransfer) {
 	f.contact, f.failures = time.Now(), 0
 	f.held.Store(nil)
 	if t == nil {

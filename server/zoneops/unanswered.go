@@ -225,7 +225,7 @@ func (s *Ops) ownUnanswered(ctx context.Context, v *authz.Filter, causes []rpc.Z
 			out.NotAsked = []string{fmt.Sprintf("a server of %s has had no time for all zones", s.Config.Datacenter)}
 			break
 		}
-		u := rpc.Unanswered{ZoneCause: c, Datacenter: s.Config.Datacenter}
+		u := rpc.AffectedAgents{ZoneCause: c, Datacenter: s.Config.Datacenter}
 		for _, g := range groups {
 			if g.lacks(c) {
 				u.Agents, u.Nodes = u.Agents+g.agents, firstNodes(append(u.Nodes, g.quoted...))
@@ -249,13 +249,13 @@ func firstNodes(names []string) []string {
 // joinUnanswered merges several replies into one.
 func joinUnanswered(replies []*rpc.UnansweredReply) *rpc.UnansweredReply {
 	out := new(rpc.UnansweredReply)
-	var all []rpc.Unanswered
+	var all []rpc.AffectedAgents
 	for _, r := range replies {
 		all, out.NotAsked = append(all, r.Zones...), append(out.NotAsked, r.NotAsked...)
 	}
 	slices.Sort(out.NotAsked)
 	out.NotAsked = slices.Compact(out.NotAsked)
-	order := func(a, b rpc.Unanswered) int {
+	order := func(a, b rpc.AffectedAgents) int {
 		return cmp.Or(strings.Compare(a.Zone, b.Zone), strings.Compare(a.Datacenter, b.Datacenter),
 			cmp.Compare(a.Lacks, b.Lacks), strings.Compare(a.Service, b.Service))
 	}

@@ -81,7 +81,7 @@ type InitCluster struct {
 	// Replica replaces state.Cluster.Replica. Release 0.3.0 skips it.
 	Replica *promotion.Replica `cbor:",omitempty" level:"8"`
 	// Restoring replaces state.Cluster.Restoring. Release 0.3.0 skips it.
-	Restoring *state.Restoring `cbor:",omitempty" level:"8"`
+	Restoring *state.PendingRestore `cbor:",omitempty" level:"8"`
 }
 
 // SetAutopilot is the body of a TypeAutopilot command.

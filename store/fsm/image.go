@@ -78,7 +78,7 @@ func (im image) read(r io.Reader, st *state.State) (index uint64, err error) {
 		}
 	}()
 	c := snapfile.NewChunkReader(r)
-	if _, ok := r.(Checked); ok {
+	if _, ok := r.(CheckedReader); ok {
 		c = snapfile.NewCheckedChunkReader(r)
 	}
 	dec := im.codec.dec.NewDecoder(c)
@@ -112,9 +112,9 @@ func (im image) read(r io.Reader, st *state.State) (index uint64, err error) {
 	return head.Index, nil
 }
 
-// Checked is implemented by readers whose entire content has already been verified against a
+// CheckedReader is implemented by readers whose entire content has already been verified against a
 // checksum.
-type Checked interface{ Checked() }
+type CheckedReader interface{ Checked() }
 
 // recordChunk is the number of records that are decoded at once. The comment on readChunk explains the size.
 const recordChunk = 256

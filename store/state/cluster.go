@@ -38,11 +38,11 @@ type Cluster struct {
 	// field.
 	RestoredAt uint64 `cbor:",omitempty"`
 	// Restoring is set just before a leader restores a snapshot. It is nil in the restored state.
-	Restoring *Restoring `cbor:",omitempty"`
+	Restoring *PendingRestore `cbor:",omitempty"`
 }
 
-// Restoring describes an unfinished snapshot restore. Some server may already have installed and served the restored state.
-type Restoring struct {
+// PendingRestore describes an unfinished snapshot restore. Some server may already have installed and served the restored state.
+type PendingRestore struct {
 	Epoch   uint64         `cbor:",omitempty" level:"8"`
 	Index   uint64         `cbor:",omitempty" level:"8"`
 	Serials []dnszone.Mark `cbor:",omitempty" level:"8"`
@@ -110,7 +110,7 @@ func (t *Txn) SetReplica(r promotion.Replica) {
 }
 
 // SetRestoring sets Cluster.Restoring to r, or clears it if r.Attempt is 0.
-func (t *Txn) SetRestoring(r *Restoring) {
+func (t *Txn) SetRestoring(r *PendingRestore) {
 	c := t.cluster()
 	if c.Restoring = r; r.Attempt == 0 {
 		c.Restoring = nil

@@ -380,7 +380,7 @@ func TestOperations(t *testing.T) {
 		kv.Op{KV: &kv.KeyOp{Verb: kv.CAS, Key: "k", Index: at + 1}},
 		kv.Op{Service: &kv.ServiceOp{Verb: kv.Set, Node: "nobody", Service: catalog.Service{Name: "web"}}},
 	)
-	failed, ok := errors.AsType[kv.Failed](err)
+	failed, ok := errors.AsType[kv.TxnError](err)
 	if !ok || len(failed) != 3 || failed[0].OpIndex != 2 || failed[1].OpIndex != 3 || failed[2].OpIndex != 4 || fault.Of(err) != fault.Conflict {
 		t.Fatalf("failed %+v, %v", failed, err)
 	}

@@ -13,10 +13,10 @@ import (
 // Operations executes the operations of a client's transaction.
 type Operations struct{ *Txn }
 
-// Apply executes ops in order. If any fail, the error wraps a kv.Failed that lists every failure,
+// Apply executes ops in order. If any fail, the error wraps a kv.TxnError that lists every failure,
 // and the caller must abort the transaction.
 func (t Operations) Apply(ops []kv.Op) ([]kv.Result, error) {
-	var failed kv.Failed
+	var failed kv.TxnError
 	var results []kv.Result
 	for i := range ops {
 		if bad := kv.ValidateOps(ops[i : i+1]); len(bad) > 0 {
@@ -38,7 +38,7 @@ func (t Operations) Apply(ops []kv.Op) ([]kv.Result, error) {
 
 // Try performs a dry run of ops and returns the errors they would cause. Operations already listed in
 // refused are skipped, and their errors are merged into the result.
-func (r Keys) Try(ops []kv.Op, refused kv.Failed) kv.Failed {
+func (r Keys) Try(ops []kv.Op, refused kv.TxnError) kv.TxnError {
 	ops = slices.Clone(ops)
 	for _, f := range refused {
 		ops[f.OpIndex] = kv.Op{}
@@ -46,7 +46,7 @@ func (r Keys) Try(ops []kv.Op, refused kv.Failed) kv.Failed {
 	tx := r.s.Fork().Begin(r.s.Index() + 1)
 	defer tx.Abort()
 	_, err := Operations{tx}.Apply(ops)
-	failed, _ := errors.AsType[kv.Failed](err)
+	failed, _ := errors.AsType[kv.TxnError](err)
 	return slices.SortedFunc(slices.Values(slices.Concat(refused, failed)), func(a, b kv.OpError) int { return a.OpIndex - b.OpIndex })
 }
 

@@ -39,7 +39,7 @@ func (w *world) placeBeside(m, neighbour *machine) {
 }
 
 // asideArguments returns the command line of an agent that has only the files of its enrolment.
-func (w *world) asideArguments(m *machine, e *identity.Enrolled) []string {
+func (w *world) asideArguments(m *machine, e *identity.EnrolResult) []string {
 	return append(w.hostArguments(m), "-hcl", e.Config(w.identityDir(m)))
 }
 

@@ -148,7 +148,7 @@ func (w *world) enrolMeanwhile(racers []*extra, code *trust.Code, invitation obj
 func (w *world) tryEnrolment(ctx context.Context, x *extra, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var e *identity.Enrolled
+	var e *identity.EnrolResult
 	err := w.attempt(ctx, "enroll", x.machine, "invitation "+x.code.ID(), func(ctx context.Context) (err error) {
 		e, err = identity.Enrol(ctx, x.host.Dial, identity.Application{Code: x.code, Name: x.Name, Key: x.key})
 		return err

@@ -64,7 +64,7 @@ func (w *world) newKey() []byte {
 }
 
 // install writes the files of a machine, and starts its agent.
-func (w *world) install(m *machine, e *identity.Enrolled) {
+func (w *world) install(m *machine, e *identity.EnrolResult) {
 	w.onDisk(identity.Save(w.identityDir(m), e.Identity))
 	w.change(func() { m.enrolled = e })
 	w.start(m)
@@ -74,10 +74,10 @@ func (w *world) install(m *machine, e *identity.Enrolled) {
 // found is "consul init" on the first server.
 func (w *world) found() {
 	first := w.servers(dc1)[0]
-	id, err := trust.Found(trust.Founding{Name: first.node, Datacenter: dc1.String(), Domain: "consul", Services: allowedServices()}, time.Now())
+	id, err := trust.Found(trust.Founder{Name: first.node, Datacenter: dc1.String(), Domain: "consul", Services: allowedServices()}, time.Now())
 	w.onDisk(err)
 	id.Management = rootToken
-	w.install(first, &identity.Enrolled{Identity: id, Primary: dc1.String()})
+	w.install(first, &identity.EnrolResult{Identity: id, Primary: dc1.String()})
 }
 
 // enrolAll adds the other machines. Half of the seeds follow the guide, which invites all sites while there is only one server.
@@ -131,7 +131,7 @@ func (w *world) admitAs(m *machine, host model.Datacenter, invitation object, re
 		a.Code, err = w.invite(at, invitation)
 		return err
 	})
-	var e *identity.Enrolled
+	var e *identity.EnrolResult
 	repeat(func() error {
 		return w.attempt(w.t.Context(), "enroll", m, "invitation "+a.Code.ID(), func(ctx context.Context) (err error) {
 			e, err = identity.Enrol(ctx, m.host.Dial, a)

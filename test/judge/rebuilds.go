@@ -42,7 +42,7 @@ func (w *world) recovery(m *machine) identity.Recovery {
 	return r
 }
 
-func (w *world) initRestore(m *machine, r identity.Recovery) (e *identity.Enrolled, err error) {
+func (w *world) initRestore(m *machine, r identity.Recovery) (e *identity.EnrolResult, err error) {
 	err = w.attempt(w.t.Context(), "init -restore", m, fmt.Sprintf("as %s, -join=%v, -force=%t", r.Name, r.Join, r.Force),
 		func(ctx context.Context) (err error) {
 			e, err = identity.Recover(ctx, r)
@@ -111,7 +111,7 @@ func (w *world) rebuildFromBackup(stolen bool) {
 
 	r := w.recovery(first)
 	r.Force = stolen
-	var e *identity.Enrolled
+	var e *identity.EnrolResult
 	w.by(Rebuild, w.now()+recoveryLimit, func() (err error) {
 		e, err = w.initRestore(first, r)
 		return err

@@ -109,16 +109,16 @@ type machine struct {
 
 	movedIn, renamedIn int // the last rounds in which it got another address and another name
 
-	home           string             // the name of its directories
-	enrolled       *identity.Enrolled // the result of "consul init" or "consul enroll"
-	dnsSecret      string             // of an enrolled machine, as its agent last had it
-	revoked        bool               // the operator has begun to revoke this server
-	unlisted       bool               // its token does not allow its services yet
-	astray         bool               // see noteAstray
-	node           string             // the present node name
-	formerNodes    []string           // earlier ones, which the gossip pools may still have
-	ip             string             // the address in the network, which follows nic
-	beside         []string           // the addresses of the extra machines that share its cuts
+	home           string                // the name of its directories
+	enrolled       *identity.EnrolResult // the result of "consul init" or "consul enroll"
+	dnsSecret      string                // of an enrolled machine, as its agent last had it
+	revoked        bool                  // the operator has begun to revoke this server
+	unlisted       bool                  // its token does not allow its services yet
+	astray         bool                  // see noteAstray
+	node           string                // the present node name
+	formerNodes    []string              // earlier ones, which the gossip pools may still have
+	ip             string                // the address in the network, which follows nic
+	beside         []string              // the addresses of the extra machines that share its cuts
 	host           *memnet.Host
 	agent          *Agent // nil while the agent is down
 	frozen, asleep bool

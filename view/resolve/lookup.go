@@ -14,8 +14,8 @@ import (
 	"consul.internal/view"
 )
 
-// found is the result of looking up a target and following its redirects.
-type found struct {
+// lookupResult is the result of looking up a target and following its redirects.
+type lookupResult struct {
 	steer.Target
 	at      catalog.Target
 	rules   *view.Rules // the resolver rules whose failover applies, or nil
@@ -25,7 +25,7 @@ type found struct {
 }
 
 // behind returns f, marked as stale if from is stale. from is the lookup whose rules led to f.
-func (f found) behind(from found) found {
+func (f lookupResult) behind(from lookupResult) lookupResult {
 	if f.State == steer.Current && from.State == steer.Stale {
 		f.State = steer.Stale
 	}
@@ -34,7 +34,7 @@ func (f found) behind(from found) found {
 
 // own returns the traffic policy of f, a service that was reached through the service in from. It returns nil if both are the same
 // service, or if f has no policy entry of its own.
-func (f *found) own(from *found) *catalog.Policy {
+func (f *lookupResult) own(from *lookupResult) *catalog.Policy {
 	if f.Policy == nil || !f.Policy.Own || catalog.EqualFold(f.Service, from.Service) {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (f *found) own(from *found) *catalog.Policy {
 
 // limited returns f.Target with MaxStale filled in. The argument from is the lookup that led to f. A service's own MaxStale applies
 // even if the service is reached through another name.
-func (f found) limited(from *found) steer.Target {
+func (f lookupResult) limited(from *lookupResult) steer.Target {
 	if p := f.own(from); p != nil {
 		f.MaxStale = p.MaxStale
 	} else if catalog.EqualFold(f.Service, from.Service) {
@@ -57,7 +57,7 @@ func (f found) limited(from *found) steer.Target {
 //
 // The result's traffic policy comes from the first service in the redirect chain with a policy entry of its own. If there is no
 // such service, it comes from the last service.
-func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Rules) (f found) {
+func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Rules) (f lookupResult) {
 	var policy *catalog.Policy
 	var first *splitter
 	remote, stale := false, false
@@ -76,7 +76,7 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 		if hop == 0 && routing != nil && len(routing.Split) > 0 {
 			first = &splitter{at, routing.Split}
 		}
-		f = found{Target: st.Target(err), at: at, missing: svc == nil, splitter: first}
+		f = lookupResult{Target: st.Target(err), at: at, missing: svc == nil, splitter: first}
 		f.Datacenter, f.Service, f.Policy, f.Err = cmp.Or(at.Datacenter, n.Client.Datacenter), at.Service, policy, err
 		if svc == nil {
 			return f
@@ -133,7 +133,7 @@ func (n *Name) service(ctx context.Context, datacenter, name string) (*view.Serv
 
 // start is like lookUp, for the first target of a name or of one leg of a split. If the target is an unknown remote service, start
 // uses that service's traffic policy from the local datacenter, because config entries are the same in all datacenters.
-func (n *Name) start(ctx, far context.Context, at catalog.Target, home *view.Rules) found {
+func (n *Name) start(ctx, far context.Context, at catalog.Target, home *view.Rules) lookupResult {
 	f := n.lookUp(ctx, far, at, home)
 	switch {
 	case !f.missing || f.Policy != nil || n.Datacenter != "":
@@ -148,7 +148,7 @@ func (n *Name) start(ctx, far context.Context, at catalog.Target, home *view.Rul
 
 // addDefaults applies the default traffic policy "*" to a service that does not exist in the local datacenter. It does so only if
 // the policy sets Everywhere.
-func (n *Name) addDefaults(ctx context.Context, f *found) {
+func (n *Name) addDefaults(ctx context.Context, f *lookupResult) {
 	all, st, err := n.Source(ctx, "", catalog.AllServices)
 	switch {
 	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied):

@@ -114,7 +114,7 @@ func (n *Name) Route(near, far context.Context) *Route {
 // leg turns p, one part of a split, into a steer.Leg by adding its failover targets. home is the queried service. Failover
 // datacenters in home's own policy take precedence. If there are none, and p is a different service with its own policy, p's policy
 // applies.
-func (n *Name) leg(p part, home found) steer.Leg {
+func (n *Name) leg(p part, home lookupResult) steer.Leg {
 	if n.spells(p.Datacenter) {
 		p.Lost = false // a query that names its datacenter still gets the last known answer
 	}
@@ -123,14 +123,14 @@ func (n *Name) leg(p part, home found) steer.Leg {
 		policy = own
 	}
 	p.Target = p.limited(&home)
-	return steer.Leg{Weight: p.weight, First: p.Target, Further: n.failover(p.found, policy)}
+	return steer.Leg{Weight: p.weight, First: p.Target, Further: n.failover(p.lookupResult, policy)}
 }
 
 // Everywhere returns a Route that tries the local datacenter first and then all other datacenters, nearest first. If all is set,
 // the answer includes every datacenter that has instances. Name.Datacenter must be empty.
 func (n *Name) Everywhere(near, far context.Context, all bool) *Route {
 	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Client.Datacenter}, nil)
-	from := found{Target: steer.Target{Service: home.Service}, at: catalog.Target{Service: n.Service}}
+	from := lookupResult{Target: steer.Target{Service: home.Service}, at: catalog.Target{Service: n.Service}}
 	others := n.inDatacenters(from, []string{catalog.Nearest}, len(n.datacenters()))
 	return &Route{
 		Policy: steer.Policy{Client: n.Client, Now: n.Now, All: all, Adopt: true},
@@ -141,7 +141,7 @@ func (n *Name) Everywhere(near, far context.Context, all bool) *Route {
 // part is one weighted branch (leg) of a traffic split.
 type part struct {
 	weight float64
-	found
+	lookupResult
 }
 
 // split looks up the legs of the split in whole.Policy. A leg that points to another service with a split is divided recursively.
@@ -150,12 +150,12 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	legs, total := whole.Policy.Split[:min(len(whole.Policy.Split), catalog.MaxParts)], 0.0
-	waits := make([]func() found, len(legs))
+	waits := make([]func() lookupResult, len(legs))
 	for i, l := range legs {
 		total += l.Weight
-		waits[i] = func() found { return whole.found }
+		waits[i] = func() lookupResult { return whole.lookupResult }
 		if to := view.Redirect(whole.at, l.To); !n.same(to, whole.at) {
-			waits[i] = future.Go(&wg, func() found { return n.start(ctx, ctx, to, whole.rules).behind(whole.found) })
+			waits[i] = future.Go(&wg, func() lookupResult { return n.start(ctx, ctx, to, whole.rules).behind(whole.lookupResult) })
 		}
 	}
 	above = append(slices.Clip(above), catalog.Fold(whole.Service))
@@ -175,7 +175,7 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 
 // failover returns the failover targets for one leg of a name. Targets in the leg's service resolver take precedence over those in
 // the traffic policy p.
-func (n *Name) failover(from found, p *catalog.Policy) []steer.Lookup {
+func (n *Name) failover(from lookupResult, p *catalog.Policy) []steer.Lookup {
 	if targets := from.rules.FailoverOf(from.at); len(targets) > 0 {
 		return n.lookups(targets, from)
 	}
@@ -186,7 +186,7 @@ func (n *Name) failover(from found, p *catalog.Policy) []steer.Lookup {
 }
 
 // inDatacenters returns a lookup of from's service in each of the named datacenters, up to limit. It skips from's own datacenter.
-func (n *Name) inDatacenters(from found, names []string, limit int) []steer.Lookup {
+func (n *Name) inDatacenters(from lookupResult, names []string, limit int) []steer.Lookup {
 	var targets []catalog.Target
 	seen := map[string]bool{n.datacenter(from.at.Datacenter): true}
 	for _, name := range names {
@@ -208,7 +208,7 @@ func (n *Name) inDatacenters(from found, names []string, limit int) []steer.Look
 	return out
 }
 
-func (n *Name) lookups(targets []catalog.Target, from found) []steer.Lookup {
+func (n *Name) lookups(targets []catalog.Target, from lookupResult) []steer.Lookup {
 	out := make([]steer.Lookup, len(targets))
 	for i, t := range targets {
 		out[i] = func(ctx context.Context) steer.Target { return n.lookUp(ctx, ctx, t, from.rules).limited(&from) }

@@ -17,7 +17,7 @@ type splitter struct {
 }
 
 // hasSplit reports whether the traffic policy of f divides the name's traffic.
-func (n *Name) hasSplit(f *found) bool {
+func (n *Name) hasSplit(f *lookupResult) bool {
 	return n.Datacenter == "" && f.Policy != nil && len(f.Policy.Split) > 0
 }
 
@@ -26,7 +26,7 @@ func (n *Name) hasSplit(f *found) bool {
 func (n *Name) divide(ctx context.Context, p part, above []string, parts int) []part {
 	switch {
 	case len(above) >= catalog.MaxNesting || parts >= catalog.MaxParts:
-	case n.hasSplit(&p.found) && !slices.Contains(above, catalog.Fold(p.Service)):
+	case n.hasSplit(&p.lookupResult) && !slices.Contains(above, catalog.Fold(p.Service)):
 		return n.split(ctx, p, above)
 	case p.splitter != nil && !slices.Contains(above, catalog.Fold(p.splitter.of.Service)):
 		return n.bySplitter(ctx, p, above)
@@ -41,11 +41,11 @@ func (n *Name) bySplitter(ctx context.Context, whole part, above []string) (part
 	defer wg.Wait()
 	s, total := whole.splitter, 0.0
 	legs := s.legs[:min(len(s.legs), catalog.MaxParts)]
-	waits := make([]func() found, len(legs))
+	waits := make([]func() lookupResult, len(legs))
 	for i, l := range legs {
 		total += l.Weight
 		to := catalog.Target{Service: cmp.Or(l.To.Service, s.of.Service), Subset: l.To.Subset, Datacenter: s.of.Datacenter}
-		waits[i] = future.Go(&wg, func() found { return n.start(ctx, ctx, to, nil).behind(whole.found) })
+		waits[i] = future.Go(&wg, func() lookupResult { return n.start(ctx, ctx, to, nil).behind(whole.lookupResult) })
 	}
 	above = append(slices.Clip(above), catalog.Fold(s.of.Service))
 	for i, l := range legs {

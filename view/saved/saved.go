@@ -63,10 +63,10 @@ const (
 	maxDelay = time.Minute
 )
 
-// Saved is a file-backed view.Storage. Only Open and Close block on disk I/O. Unwritten changes
+// Store is a file-backed view.Storage. Only Open and Close block on disk I/O. Unwritten changes
 // take little memory, because they share their content with the mirrors. Records are not synced
 // individually, so a power failure may lose the most recent ones.
-type Saved struct {
+type Store struct {
 	cfg    Config
 	log    *zap.Logger
 	codec  codec
@@ -111,8 +111,8 @@ type entry struct {
 	base  *dnszone.Zone // the DNS zone version that is on disk; nil once this entry is written
 }
 
-// New validates cfg and returns an empty Saved. The file is not read until Open is called.
-func New(cfg Config, log *zap.Logger) (*Saved, error) {
+// New validates cfg and returns an empty Store. The file is not read until Open is called.
+func New(cfg Config, log *zap.Logger) (*Store, error) {
 	if cfg.Path == "" || cfg.Delay <= 0 || cfg.Retry <= 0 || cfg.Records <= 0 || cfg.Bytes <= 0 || log == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: the DNS cache file needs a path, positive limits and a logger: %+v", cfg)
 	}
@@ -120,7 +120,7 @@ func New(cfg Config, log *zap.Logger) (*Saved, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Saved{
+	return &Store{
 		cfg: cfg, log: log, codec: codec, owner: cfg.Owner, credit: rate.NewLimiter(cfg.Rate, burst),
 		open: func(path string, flag int) (file, error) { return os.OpenFile(path, flag, durable.FileMode) },
 		wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
@@ -130,7 +130,7 @@ func New(cfg Config, log *zap.Logger) (*Saved, error) {
 
 // Open loads the file and starts the background writer. Unreadable data is logged and skipped,
 // so that it never prevents the agent from starting.
-func (s *Saved) Open(context.Context) error {
+func (s *Store) Open(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state != 0 {
@@ -145,7 +145,7 @@ func (s *Saved) Open(context.Context) error {
 	return nil
 }
 
-func (s *Saved) read() {
+func (s *Store) read() {
 	info, err := os.Stat(s.cfg.Path)
 	var data []byte
 	if err == nil && info.Size() > s.cfg.Bytes {
@@ -200,7 +200,7 @@ func (s *Saved) read() {
 }
 
 // Load returns all saved records for a datacenter.
-func (s *Saved) Load(datacenter string) []view.Record {
+func (s *Store) Load(datacenter string) []view.Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []view.Record
@@ -213,7 +213,7 @@ func (s *Saved) Load(datacenter string) []view.Record {
 }
 
 // Datacenters returns the sorted names of all datacenters that have saved records.
-func (s *Saved) Datacenters() []string {
+func (s *Store) Datacenters() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	set := map[string]bool{}
@@ -225,7 +225,7 @@ func (s *Saved) Datacenters() []string {
 
 // Put stores the last known answer for a name. It does not wait for the disk. Intentions skip the batching delay, so that a crash
 // does not lose a new deny rule.
-func (s *Saved) Put(r view.Record) {
+func (s *Store) Put(r view.Record) {
 	s.queue(key{r.Datacenter, r.Subject}, &entry{Record: r}, false)
 	if r.Subject.Kind == view.KindPolicy {
 		notify.Signal(s.urgent)
@@ -234,7 +234,7 @@ func (s *Saved) Put(r view.Record) {
 
 // SetOwner sets the owner of future records. If the owner changes, the existing records are
 // deleted and the file is rewritten immediately.
-func (s *Saved) SetOwner(owner string) {
+func (s *Store) SetOwner(owner string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if owner == s.owner || s.state != 1 {
@@ -248,20 +248,20 @@ func (s *Saved) SetOwner(owner string) {
 }
 
 // Drop removes a name. If scrub is set, the file is rewritten immediately to erase its data.
-func (s *Saved) Drop(datacenter string, subject view.Subject, scrub bool) {
+func (s *Store) Drop(datacenter string, subject view.Subject, scrub bool) {
 	s.queue(key{datacenter, subject}, nil, scrub)
 }
 
 // KeepPolicies makes later Drop calls leave mesh policies on disk; only a Drop with scrub still removes them. Call it when the
 // agent leaves. Leaving deregisters the agent's services and so drops their policies, but the sidecars need those policies if the
 // agent restarts while the servers are unreachable.
-func (s *Saved) KeepPolicies() {
+func (s *Store) KeepPolicies() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leaving = true
 }
 
-func (s *Saved) queue(k key, e *entry, scrub bool) {
+func (s *Store) queue(k key, e *entry, scrub bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	dropsPolicy := e == nil && !scrub && k.subject.Kind == view.KindPolicy
@@ -285,7 +285,7 @@ func (s *Saved) queue(k key, e *entry, scrub bool) {
 
 // applyPending merges s.pending into s.current and returns the merged changes. The caller holds
 // s.mu.
-func (s *Saved) applyPending() map[key]*entry {
+func (s *Store) applyPending() map[key]*entry {
 	changes := s.pending
 	s.pending = map[key]*entry{}
 	for k, e := range changes {
@@ -302,7 +302,7 @@ func (s *Saved) applyPending() map[key]*entry {
 }
 
 // Close writes the remaining changes. It gives up after two seconds.
-func (s *Saved) Close() error {
+func (s *Store) Close() error {
 	s.mu.Lock()
 	was := s.state
 	s.state = 2
@@ -324,7 +324,7 @@ func (s *Saved) Close() error {
 }
 
 // run writes changes until Close.
-func (s *Saved) run() {
+func (s *Store) run() {
 	defer close(s.done)
 	last := false
 	for !last {
@@ -357,7 +357,7 @@ func (s *Saved) run() {
 
 // delay returns how long changes are batched. It grows while more is written than Config.Rate permits, so that a name which
 // keeps changing is written less often.
-func (s *Saved) delay() time.Duration {
+func (s *Store) delay() time.Duration {
 	if s.cfg.Rate == 0 {
 		return s.cfg.Delay
 	}
@@ -366,7 +366,7 @@ func (s *Saved) delay() time.Duration {
 }
 
 // pause waits for d, an urgent write, or Close. It reports whether Close was called.
-func (s *Saved) pause(d time.Duration) (stopped bool) {
+func (s *Store) pause(d time.Duration) (stopped bool) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -378,7 +378,7 @@ func (s *Saved) pause(d time.Duration) (stopped bool) {
 	return false
 }
 
-func (s *Saved) flush() error {
+func (s *Store) flush() error {
 	s.mu.Lock()
 	changes := s.applyPending()
 	var all map[key]*entry
@@ -401,7 +401,7 @@ func (s *Saved) flush() error {
 }
 
 // append writes one record per change to the end of the file.
-func (s *Saved) append(changes map[key]*entry) error {
+func (s *Store) append(changes map[key]*entry) error {
 	var buf []byte
 	sizes := map[*entry]int{}
 	removals := 0
@@ -464,7 +464,7 @@ func (e *entry) body(k key, appended bool) *body {
 }
 
 // writeAll atomically replaces the file by writing, syncing and renaming a temporary file.
-func (s *Saved) writeAll(all map[key]*entry) (err error) {
+func (s *Store) writeAll(all map[key]*entry) (err error) {
 	keys := make([]key, 0, len(all))
 	for k := range all {
 		keys = append(keys, k)
@@ -522,7 +522,7 @@ func (s *Saved) writeAll(all map[key]*entry) (err error) {
 }
 
 // replace makes f the file that append writes to.
-func (s *Saved) replace(f file) {
+func (s *Store) replace(f file) {
 	if s.out != nil {
 		if err := s.out.Close(); err != nil {
 			s.log.Debug("could not close the old file of saved names", zap.String("file", s.cfg.Path), zap.Error(err))

@@ -45,7 +45,7 @@ func recordOf(name string, index uint64, nodes ...string) view.Record {
 func service(name string) view.Subject { return view.Subject{Kind: view.KindService, Name: name} }
 
 // openSaved opens a file.
-func openSaved(t *testing.T, path string, change ...func(*Saved)) (*Saved, *observer.ObservedLogs) {
+func openSaved(t *testing.T, path string, change ...func(*Store)) (*Store, *observer.ObservedLogs) {
 	t.Helper()
 	core, logs := observer.New(zap.InfoLevel)
 	s, err := New(DefaultConfig(path), zap.New(core))
@@ -62,8 +62,8 @@ func openSaved(t *testing.T, path string, change ...func(*Saved)) (*Saved, *obse
 	return s, logs
 }
 
-// names returns the records of a Saved as text.
-func names(s *Saved) string {
+// names returns the records of a Store as text.
+func names(s *Store) string {
 	out := []string{}
 	for _, r := range s.Load("dc1") {
 		line := r.Subject.Name + "@" + fmt.Sprint(r.Position.Index)
@@ -143,7 +143,7 @@ func TestSavedScrubs(t *testing.T) {
 func TestSavedCompacts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "names")
-		s, _ := openSaved(t, path, func(s *Saved) { s.cfg.Records = 50 })
+		s, _ := openSaved(t, path, func(s *Store) { s.cfg.Records = 50 })
 		big := strings.Repeat("x", 100_000)
 		for i := range uint64(100) {
 			r := recordOf("web", i, "a")
@@ -273,7 +273,7 @@ func TestSavedHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "names")
 		disk := &hung{}
-		s, logs := openSaved(t, path, func(s *Saved) {
+		s, logs := openSaved(t, path, func(s *Store) {
 			s.cfg.Records = 20
 			open := s.open
 			s.open = func(path string, flag int) (file, error) {
@@ -336,8 +336,8 @@ func TestSavedHungDisk(t *testing.T) {
 func TestOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "v", "names")
-		of := func(owner string) func(*Saved) { return func(s *Saved) { s.owner = owner } }
-		open := func(owner, want string, onDisk ...string) *Saved {
+		of := func(owner string) func(*Store) { return func(s *Store) { s.owner = owner } }
+		open := func(owner, want string, onDisk ...string) *Store {
 			t.Helper()
 			s, logs := openSaved(t, path, of(owner))
 			if got := names(s); got != want || logs.Len() != 0 {
@@ -422,7 +422,7 @@ func TestPolicyIsSavedAtOnce(t *testing.T) {
 func TestRateDelaysWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "copies")
-		s, _ := openSaved(t, path, func(s *Saved) {
+		s, _ := openSaved(t, path, func(s *Store) {
 			s.cfg.Rate, s.credit = 100, rate.NewLimiter(100, burst)
 			s.credit.ReserveN(time.Now(), burst)
 		})

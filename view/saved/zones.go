@@ -39,7 +39,7 @@ func (e *entry) patch(before *entry) bool {
 }
 
 // ZonesOwner returns the owner of the saved list of DNS zones, or "" if there is no list.
-func (s *Saved) ZonesOwner(datacenter string) string {
+func (s *Store) ZonesOwner(datacenter string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.current[key{datacenter, view.ZonesSubject()}]; e != nil {

@@ -43,7 +43,7 @@ func failureOf(err error) failure {
 	if f, ok := err.(failure); ok { // errors.As would drop the text of a wrapper
 		return f
 	}
-	return failure{fmt.Sprint(escaped{err}), 1}
+	return failure{fmt.Sprint(escapedArg{err}), 1}
 }
 
 // Report prints the error of a command to standard error and returns the exit code, which is 0 for nil.

@@ -83,8 +83,8 @@ func isTerminal(w io.Writer) bool {
 // newlines and tabs are not escaped.
 type Lines string
 
-// escaped formats an argument as fmt does and escapes the result.
-type escaped struct{ arg any }
+// escapedArg formats an argument as fmt does and escapes the result.
+type escapedArg struct{ arg any }
 
 func escapeAll(args []any) []any {
 	out := make([]any, len(args))
@@ -92,13 +92,13 @@ func escapeAll(args []any) []any {
 		if _, number := arg.(int); number { // a width for %*s must remain an int
 			out[i] = arg
 		} else {
-			out[i] = escaped{arg}
+			out[i] = escapedArg{arg}
 		}
 	}
 	return out
 }
 
-func (e escaped) Format(f fmt.State, verb rune) {
+func (e escapedArg) Format(f fmt.State, verb rune) {
 	text := fmt.Sprintf(fmt.FormatString(f, verb), e.arg)
 	switch arg := e.arg.(type) {
 	case Lines:

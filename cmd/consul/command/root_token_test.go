@@ -35,7 +35,7 @@ func TestSavedToken(t *testing.T) {
 
 // TestSavedTokenIsRenewed checks that root's file gets the machine's new read-only secret, and keeps any other token.
 func TestSavedTokenIsRenewed(t *testing.T) {
-	id, err := trust.Found(trust.Founding{Name: "a", Datacenter: "fra", Domain: "consul"}, time.Now())
+	id, err := trust.Found(trust.Founder{Name: "a", Datacenter: "fra", Domain: "consul"}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

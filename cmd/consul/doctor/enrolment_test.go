@@ -15,7 +15,7 @@ import (
 // enrol gives the machine an identity that was made at the given time.
 func (w *ward) enrol(at time.Time) {
 	dir := filepath.Join(w.t.TempDir(), "identity")
-	id, err := trust.Found(trust.Founding{Name: "n1", Datacenter: "dc1", Domain: "consul"}, at)
+	id, err := trust.Found(trust.Founder{Name: "n1", Datacenter: "dc1", Domain: "consul"}, at)
 	if err == nil {
 		err = identity.Save(dir, id)
 	}

@@ -23,15 +23,15 @@ import (
 // listWait is the timeout for reading a datacenter's drains.
 const listWait = 4 * time.Second
 
-// located is a drain with the datacenter that stores it.
-type located struct {
+// locatedDrain is a drain with the datacenter that stores it.
+type locatedDrain struct {
 	Datacenter string
 	*catalog.Drain
 }
 
 // readAll returns the drains of all datacenters, or only of -datacenter if the flag is set. It prints an error for each datacenter
 // that does not answer, and counts those datacenters in failed.
-func readAll(c *command.Command, client *api.Client) (all []located, failed int, err error) {
+func readAll(c *command.Command, client *api.Client) (all []locatedDrain, failed int, err error) {
 	names := []string{catalog.Fold(c.Query().Datacenter)}
 	if names[0] == "" {
 		if names, err = client.Catalog().Datacenters(); err != nil {
@@ -49,10 +49,10 @@ func readAll(c *command.Command, client *api.Client) (all []located, failed int,
 		wg.Go(func() { _, errs[i] = client.Raw().Query("/v1/drains", &lists[i], q) })
 	}
 	wg.Wait()
-	all = []located{}
+	all = []locatedDrain{}
 	for i, dc := range names {
 		for _, d := range lists[i] {
-			all = append(all, located{dc, d})
+			all = append(all, locatedDrain{dc, d})
 		}
 		status, _ := errors.AsType[api.StatusError](errs[i])
 		switch {
@@ -140,7 +140,7 @@ func cancel(c *command.Command, gate *dryrun.Gate, client *api.Client, prefix st
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(d located) bool { return !strings.HasPrefix(d.ID, strings.ToLower(prefix)) })
+	all = slices.DeleteFunc(all, func(d locatedDrain) bool { return !strings.HasPrefix(d.ID, strings.ToLower(prefix)) })
 	switch {
 	case len(all) == 0:
 		return errors.New("no active drain with this ID was found; see \"consul drain list\"")

@@ -73,15 +73,15 @@ for new sites are in the primary datacenter. It needs operator:read.`).WithClien
 		}
 		usages := trust.Of(machines...).Usages()
 		rows := [][]string{{"ID", "Role", "DC", "Used", "Expires", "Node", "Services"}}
-		type listed struct {
+		type listEntry struct {
 			ID   string
 			Used int
 			trust.Invitation
 		}
-		var open []listed
+		var open []listEntry
 		for _, i := range all {
 			if used := usages[i.ID()].Machines; used < i.Uses {
-				open = append(open, listed{i.ID(), used, i})
+				open = append(open, listEntry{i.ID(), used, i})
 				rows = append(rows, []string{
 					i.ID(), string(i.Role), i.Site.Datacenter, fmt.Sprintf("%d/%d", used, i.Uses), i.Expires.Format(time.RFC3339),
 					cmp.Or(i.Node, "-"), cmp.Or(strings.Join(i.Services, ","), "-"),

@@ -78,7 +78,7 @@ func (r *enrollRun) create(ctx context.Context) (err error) {
 }
 
 // apply redeems the invitation. After a failure, the key stays on the disk only if the servers may have recorded it.
-func (r *enrollRun) apply(ctx context.Context, a identity.Application) (e *identity.Enrolled, err error) {
+func (r *enrollRun) apply(ctx context.Context, a identity.Application) (e *identity.EnrolResult, err error) {
 	recorded := r.progress.Key != nil
 	if !recorded {
 		if r.progress.Key, err = trust.NewKey(); err != nil {

@@ -98,7 +98,7 @@ func (r *initRun) adopt() error {
 	if err != nil {
 		return err
 	}
-	id, err := trust.Found(trust.Founding{
+	id, err := trust.Found(trust.Founder{
 		Name: a.Node.Name, Datacenter: a.Node.Datacenter, Domain: strings.ToLower(strings.Trim(a.DNS.Domain, ".")),
 		Authority: authority, LAN: a.lan, WAN: a.wan,
 	}, time.Now())

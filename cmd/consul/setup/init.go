@@ -102,5 +102,5 @@ func (r *initRun) found() error {
 	if err := r.saveProgress(progress{}); err != nil {
 		return err
 	}
-	return r.install(&identity.Enrolled{Identity: id, Primary: id.Self.Site.Datacenter}, "")
+	return r.install(&identity.EnrolResult{Identity: id, Primary: id.Self.Site.Datacenter}, "")
 }

@@ -116,7 +116,7 @@ func (s *setup) settings() (*configs.Settings, error) {
 }
 
 // install writes the files of a new machine. The parameter "more" is added to the configuration.
-func (s *setup) install(e *identity.Enrolled, more string) error {
+func (s *setup) install(e *identity.EnrolResult, more string) error {
 	config := fmt.Sprintf("data_dir           = %q\nbind_addr          = %q\n", s.dataDir, s.bind)
 	if !s.packaged && isLoopback(s.bind) {
 		config += fmt.Sprintf("client_addr        = %q\n", s.bind)

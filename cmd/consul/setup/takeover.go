@@ -15,7 +15,7 @@ import (
 // newIdentity creates the first server's identity. The services and checks that were registered at the package's default
 // server get the agent's token. Otherwise the agent could not update their health under the default policy "deny".
 func (r *initRun) newIdentity() (*trust.Identity, error) {
-	f := trust.Founding{Name: r.node, Datacenter: cmp.Or(r.datacenter, "dc1"), Domain: "consul", Services: r.services}
+	f := trust.Founder{Name: r.node, Datacenter: cmp.Or(r.datacenter, "dc1"), Domain: "consul", Services: r.services}
 	data, err := os.OpenRoot(r.dataDir) // the agent's user may have put links there
 	if errors.Is(err, fs.ErrNotExist) {
 		return trust.Found(f, time.Now())

@@ -35,8 +35,8 @@ type scope struct {
 	depth         int
 }
 
-// placed is an error that already names its file and line.
-type placed struct{ error }
+// positionError is an error that already names its file and line.
+type positionError struct{ error }
 
 // count notes that more text was read or generated.
 func (p *parser) count(bytes int) error {
@@ -62,11 +62,11 @@ func (p *parser) read(name, text string, in scope) error {
 		default:
 			err = p.record(at, st, &in)
 		}
-		if _, ok := errors.AsType[placed](err); ok {
+		if _, ok := errors.AsType[positionError](err); ok {
 			return err
 		}
 		if err != nil {
-			return placed{fmt.Errorf("%s: %w", at, err)}
+			return positionError{fmt.Errorf("%s: %w", at, err)}
 		}
 	}
 }

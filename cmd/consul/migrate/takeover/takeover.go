@@ -57,8 +57,8 @@ type conversion struct {
 	owner   *syscall.Stat_t
 	tokens  map[string][]string // the registrations that use each secret
 
-	old       configs.Merged // the old agent's settings
-	announced []string       // keys that the conversion changes on purpose
+	old       configs.MergedFiles // the old agent's settings
+	announced []string            // keys that the conversion changes on purpose
 }
 
 func (c *conversion) differs(format string, args ...any) {
