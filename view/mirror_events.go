@@ -51,13 +51,13 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 	if m.upstream.held != nil {
 		return nil, m.handleHeld(e)
 	}
-	if e.Full == nil || e.Full.State == FullCurrent { // a relay's outdated full copy may still be that of a former cluster
-		m.noteHistory(e.Position)
+	asOf := arrived.Add(-max(0, e.LeaderAge))
+	if m.restore.isNews(e, asOf) {
+		m.noteHistory(e.Position, asOf)
 	}
 	if e.Position != (Position{}) && !e.Position.before(m.upstream.awaited) {
 		m.upstream.awaited = Position{}
 	}
-	asOf := arrived.Add(-max(0, e.LeaderAge))
 	if e.Heartbeat {
 		m.noteHeartbeat(session, e.Position, asOf)
 		m.handleHeartbeat(session, e.Position, e.LeaderAge, asOf)

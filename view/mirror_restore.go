@@ -30,6 +30,7 @@ var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new clus
 // The mirror's mu guards all fields except acceptedBy.
 type restoreWindow struct {
 	position Position  // has the cluster and the epoch of the latest event
+	seen     time.Time // the latest time at which an event was current
 	loaded   Position  // the latest position among the names that were loaded at the start
 	until    time.Time // when to stop serving names inherited from a previous cluster
 	kept     bool      // whether any entry from a previous cluster is being served
@@ -37,10 +38,19 @@ type restoreWindow struct {
 	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token
 }
 
+// isNews reports whether the event e, which was current at asOf, shows which cluster and epoch the servers have now. A relay also
+// serves last known answers and outdated full copies. These may come from a former cluster, and must not open the window again.
+func (w *restoreWindow) isNews(e Event, asOf time.Time) bool {
+	if e.Position == (Position{}) {
+		return false
+	}
+	return e.Heartbeat || w.seen.Sub(asOf) < LeaderSilence
+}
+
 // note records the cluster and epoch of an event's position t. changed reports whether either is new. replaced is like changed, but
 // false for the first position that w sees.
 func (w *restoreWindow) note(t Position) (changed, replaced bool) {
-	if t == (Position{}) || t.sameLife(w.position) {
+	if t.sameLife(w.position) {
 		return false, false
 	}
 	replaced = w.position != Position{}
@@ -108,8 +118,9 @@ func (w *restoreWindow) awaitsToken(sessionCluster string) bool {
 	return accepted != nil && *accepted != sessionCluster
 }
 
-// noteHistory updates the mirror if the event position t belongs to a new cluster or epoch. The caller holds m.mu.
-func (m *Mirror) noteHistory(t Position) {
+// noteHistory updates the mirror if the position t, which was current at asOf, belongs to a new cluster or epoch. The caller holds m.mu.
+func (m *Mirror) noteHistory(t Position, asOf time.Time) {
+	m.restore.seen = later(m.restore.seen, asOf)
 	changed, replaced := m.restore.note(t)
 	if changed {
 		m.full.noteHistory()

@@ -211,3 +211,31 @@ func TestRestoreBehindRelay(t *testing.T) {
 		want(t, "neither restored nor registered", say(branch, t, "gone"), "absent")
 	})
 }
+
+// A relay that loses its server serves its last known answers, which may come from the lost cluster. They must not restart the time
+// for which its subscribers keep names.
+func TestLastKnownAnswerOfFormerCluster(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		lost, next := newServer(), emptyCluster()
+		lost.apply(50, set("a", "w", "web", ""), set("a", "g", "gone", ""))
+		next.restore(9, set("x", "w", "web", ""))
+		far := newNetwork(lost)
+		var replaced atomic.Int32
+		m := newMirror(t, newRelays(t, 1, far), remote, func(_ *view.MirrorConfig, d *view.MirrorDeps) {
+			d.Replaced = func() { replaced.Add(1) }
+		})
+		time.Sleep(time.Second)
+		want(t, "at first", ask(t, m, "gone"), "gone: a/g")
+		far.replace(next)
+		want(t, "its agent may still register it", ask(t, m, "gone"), "gone: a/g stale")
+		far.isolate(true)
+		time.Sleep(20 * time.Second)
+		want(t, "without a server", ask(t, m, "gone"), "gone: a/g stale")
+		far.isolate(false)
+		time.Sleep(3 * time.Second)
+		want(t, "long after the restore", ask(t, m, "gone"), "absent")
+		if n := replaced.Load(); n != 1 {
+			t.Errorf("Replaced was called %d times, want one call for the restored cluster", n)
+		}
+	})
+}
