@@ -7,11 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/model/trust"
 	"consul.internal/test/judge/model"
 )
 
-// This file has the one repair that an agent may need: "consul join". The manual prescribes it if a client agent knows no present
-// address of its servers (docs/reference/cluster.md, "Leaving and failing"; docs/guides/enrolment.md, "The servers have new addresses").
+// This file has the one repair that an agent may need: "consul join". The manual prescribes it if a client agent or a branch knows no
+// present address of its servers (docs/reference/cluster.md, "Leaving and failing"; docs/guides/enrolment.md, "The servers have new addresses").
 
 // astrayLimit is how long the operator waits for such an agent to return by itself.
 const astrayLimit = 15 * time.Second
@@ -52,6 +53,15 @@ func (w *world) joinAstray() {
 			return err
 		})
 		w.change(func() { m.astray = false })
+	}
+}
+
+// joinMovedHub gives an extra branch the new address of its hub, if the only server of the hub has moved in this round. A hub does not
+// dial its branches, so nothing else can tell them.
+func (w *world) joinMovedHub(x *extra) {
+	hub := w.servers(x.DC)
+	if x.role == trust.NewBranch && len(hub) == 1 && hub[0].movedIn == w.rounds && w.running(x.machine) != nil {
+		w.await(func() error { return w.join(x.machine, hub[0]) })
 	}
 }
 

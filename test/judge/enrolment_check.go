@@ -32,6 +32,9 @@ func (w *world) settleEnrolment() {
 			w.insist("revoke", w.servers(x.DC)[0], revocationOf(x))
 			x.revoked = true
 		}
+		if x.enrolled != nil && !x.revoked {
+			w.joinMovedHub(x)
+		}
 	}
 	w.checkCancellations()
 	deadline := w.now() + followLimit
