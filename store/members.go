@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
@@ -221,10 +220,10 @@ func (m Members) awaitChange(ctx context.Context, n *node, f raft.Future) error 
 // awaitsFollower reports whether the transport should keep redialing a follower. This requires that the follower is still a member
 // and that this server is still the leader for term.
 //
-// The result is false for a minute after a leadership transfer starts. raft rejects writes until replication to the transfer's
-// target has succeeded or failed, and redialing would delay the failure.
+// The result is false for the target of a recent leadership transfer. raft rejects writes until replication to that target has
+// succeeded or failed, and redialing would delay the failure.
 func (s *Store) awaitsFollower(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
-	if s.transfers.beganWithin(time.Minute) {
+	if s.transfers.mayWaitFor(id, term) {
 		return false
 	}
 	n := s.node.Load()

@@ -23,15 +23,28 @@ const (
 
 // transfers is the state of this server's transfers of leadership.
 type transfers struct {
-	running   sync.Mutex                // held by TransferLeadership
-	last      atomic.Pointer[time.Time] // when raft was last asked for a transfer; nil if never
-	suspected chan struct{}             // signals that raft may be stuck in a transfer; capacity 1
+	running   sync.Mutex               // held by TransferLeadership
+	last      atomic.Pointer[transfer] // nil if raft was never asked for a transfer
+	suspected chan struct{}            // signals that raft may be stuck in a transfer; capacity 1
+}
+
+// transfer is a request to raft for a transfer of leadership.
+type transfer struct {
+	began time.Time
+	term  uint64
+	to    raft.ServerID
+}
+
+// mayWaitFor reports whether raft may still be waiting for a follower, because it is the target of a recent transfer in this term.
+func (t *transfers) mayWaitFor(id raft.ServerID, term uint64) bool {
+	last := t.last.Load()
+	return last != nil && last.to == id && last.term == term && time.Since(last.began) < time.Minute
 }
 
 // beganWithin reports whether raft was asked for a transfer within the last d.
 func (t *transfers) beganWithin(d time.Duration) bool {
-	began := t.last.Load()
-	return began != nil && time.Since(*began) < d
+	last := t.last.Load()
+	return last != nil && time.Since(last.began) < d
 }
 
 // TransferLeadership hands leadership to the voter with the given ID or, if id is empty, to the first voter that has caught up. It
@@ -58,7 +71,7 @@ func (m Members) TransferLeadership(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	t.last.Store(new(time.Now()))
+	t.last.Store(&transfer{began: time.Now(), term: term, to: to.ID})
 	err = m.s.await(ctx, n, n.LeadershipTransferToServer(to.ID, to.Address))
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):

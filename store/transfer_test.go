@@ -113,6 +113,37 @@ func TestFailedTransferIsNotRepeated(t *testing.T) {
 	})
 }
 
+// TestTransferStopsRedialsOnlyForItsTarget checks that a transfer leaves no other follower to raft's backoff of up to 10 s, and that
+// it has no effect on a later term.
+func TestTransferStopsRedialsOnlyForItsTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, faults, leader, followers := handoverLab(t, "")
+		check := func(when string, want map[string]bool) {
+			t.Helper()
+			n := leader.node.Load()
+			for _, sv := range n.servers() {
+				if want, ok := want[string(sv.ID)]; ok && leader.awaitsFollower(sv.ID, sv.Address, n.CurrentTerm()) != want {
+					t.Errorf("%s: awaitsFollower(%s) = %t, want %t", when, sv.ID, !want, want)
+				}
+			}
+		}
+		transfer := func(from *Store, to string) {
+			t.Helper()
+			if err := from.Members().TransferLeadership(t.Context(), to); err != nil {
+				t.Fatalf("TransferLeadership(%s) = %v, want no error", to, err)
+			}
+		}
+		transfer(leader, followers[0])
+		transfer(l.settled(3, 10*time.Second), leader.cfg.NodeID)
+		l.settled(3, 10*time.Second)
+		check("after the leadership has returned", map[string]bool{followers[0]: true, followers[1]: true})
+
+		faults.noHandover.Store(true)
+		_ = leader.Members().TransferLeadership(t.Context(), followers[0]) // it fails, and the term stays
+		check("after a failed transfer", map[string]bool{followers[0]: false, followers[1]: true})
+	})
+}
+
 // TestStuckTransferRestartsRaft keeps raft's goroutine for a transfer from returning.
 func TestStuckTransferRestartsRaft(t *testing.T) {
 	for _, name := range []string{"memory", "disk", "snapshot"} {
