@@ -61,7 +61,7 @@ func (p *checker) remoteClocks(ctx context.Context) {
 	if p.self == nil || p.Ports.HTTP <= 0 || len(p.servers()) == 0 {
 		return
 	}
-	client := &http.Client{Timeout: httpTimeout}
+	client := &http.Client{Transport: p.web, Timeout: httpTimeout}
 	compared, good := 0, true
 	for _, m := range p.servers() {
 		off, err := p.clockDifference(ctx, client, "http://"+net.JoinHostPort(m.Addr, strconv.Itoa(p.Ports.HTTP))+"/v1/status/leader")

@@ -62,6 +62,7 @@ func newWard(t *testing.T) *ward {
 			return nil
 		},
 		dial: func(context.Context, string) error { return nil },
+		web:  &http.Transport{DialContext: dialLoopback, DisableKeepAlives: true},
 		lookup: func(context.Context, string) ([]netip.Addr, error) {
 			return []netip.Addr{netip.MustParseAddr("10.0.0.9")}, nil
 		},
@@ -79,6 +80,14 @@ func newWard(t *testing.T) *ward {
 	w.write(filepath.Join(root, "etc/resolv.conf"), "nameserver 192.0.2.53\n")
 	w.write(filepath.Join(root, "etc/dnsmasq.d/consul"), "server=/consul/127.0.0.1#8600\n")
 	return w
+}
+
+// dialLoopback connects only to the test's own servers. The fixtures also list addresses of other machines, which refuse the connection.
+func dialLoopback(ctx context.Context, network, addr string) (net.Conn, error) {
+	if to, err := netip.ParseAddrPort(addr); err != nil || !to.Addr().IsLoopback() {
+		return nil, syscall.ECONNREFUSED
+	}
+	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
 func (w *ward) write(path, text string) {

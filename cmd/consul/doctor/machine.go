@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -31,6 +32,7 @@ type machine struct {
 	dial   func(ctx context.Context, addr string) error
 	lookup func(ctx context.Context, name string) ([]netip.Addr, error)
 	query  func(ctx context.Context, server netip.AddrPort, name string) (*dns.Msg, error)
+	web    http.RoundTripper               // for requests to other servers
 	synced func() (bool, error)            // whether the clock is synchronised
 	files  func(pid int) (uint64, error)   // a process's open file limit; pid 0 means this process
 	room   func(path string) (room, error) // free space at path
@@ -48,7 +50,7 @@ type room struct{ bytes, files uint64 }
 
 func systemMachine() machine {
 	return machine{
-		host: configs.SystemHost(), listen: listen, dial: dial, query: query,
+		host: configs.SystemHost(), listen: listen, dial: dial, query: query, web: http.DefaultTransport,
 		lookup: func(ctx context.Context, name string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 		},
