@@ -39,6 +39,7 @@ func (d *Daemon) newPools() *pools.Pools {
 	}
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon
+		deps.Branches = func() []string { return k.State().Ledger.ActiveBranches() }
 		deps.Revoked = func(datacenter, server string) bool { return k.State().Ledger.IsRevokedServer(datacenter, server) }
 		deps.Trusts = func(server string) bool { return k.State().Ledger.TrustsServer(k.State().Self.Site, server) }
 	}

@@ -183,7 +183,7 @@ func (p *Pools) certain(known bool) (bool, error) {
 }
 
 // Joining reports whether the list of datacenters may still be incomplete. This is the case if the servers have retry_join_wan or
-// federation.link but have found no remote datacenter yet. It is also the case briefly on a restored hub and on a new server.
+// federation.link but have found no remote datacenter yet. It is also the case for a while on a restored hub and on a new server.
 func (p *Pools) Joining() bool {
 	if !p.self.Server {
 		p.known.mu.Lock()
@@ -206,22 +206,29 @@ func (p *Pools) startsWithoutDatacenters() bool {
 	return (len(p.cfg.WAN.RetryJoin) > 0 || dials) && len(p.saved) == 0 && p.inWAN()
 }
 
-// linksReturn is how long a hub datacenter waits, after a restore, for other datacenters to redial their links to it. They retry at
-// least every 4 s, so the wait is halved once any remote datacenter is known.
-const linksReturn = 20 * time.Second
+const (
+	// linksReturn is how long a hub datacenter waits, after a restore, for other datacenters to redial their links to it. They retry at
+	// least every 4 s, so the wait is halved once any remote datacenter is known.
+	linksReturn = 20 * time.Second
+	// branchesReturn is how long it waits for the branches in its ledger. If the hub has a new address, an operator must give that
+	// address to each branch.
+	branchesReturn = time.Hour
+)
 
 // awaitsLinks reports whether this datacenter may be a hub that was just restored on empty disks, and is waiting for other
-// datacenters to redial their links. A hub cannot discover those datacenters itself: they are in neither its files nor its backup,
-// and are reachable only through the hub.
+// datacenters to redial their links. A hub cannot reach those datacenters itself, and its backup lists only enrolled branches.
 func (p *Pools) awaitsLinks() bool {
+	restored := p.self.Restore || p.restoring.Load()
 	age := time.Since(p.created)
-	if !p.cfg.AcceptsLinks || !p.inWAN() {
+	if !restored || !p.cfg.AcceptsLinks || !p.inWAN() || age > branchesReturn {
 		return false
 	}
-	if age > linksReturn || (age > linksReturn/2 && len(p.WANDatacenters()) > 1) {
-		return false
+	known := p.WANDatacenters()
+	if age <= linksReturn/2 || (age <= linksReturn && len(known) == 1) {
+		return true
 	}
-	return p.self.Restore || p.restoring.Load()
+	isMissing := func(branch string) bool { return !slices.Contains(known, branch) }
+	return p.deps.Branches != nil && slices.ContainsFunc(p.deps.Branches(), isMissing)
 }
 
 // Datacenters returns the known datacenters: the local one first, then the rest by distance.

@@ -42,3 +42,33 @@ func TestWaitForPeersEnds(t *testing.T) {
 		}
 	})
 }
+
+// TestRestoredHubWaitsForBranches checks that a restored hub denies no datacenter while a branch of its ledger has not dialed it.
+func TestRestoredHubWaitsForBranches(t *testing.T) {
+	for name, c := range map[string]struct {
+		restored bool
+		branches []string
+		want     time.Duration
+	}{
+		"a branch is missing":      {true, []string{"dc2", "shop"}, branchesReturn},
+		"all branches have dialed": {true, []string{"dc2"}, linksReturn / 2},
+		"the hub was not restored": {false, []string{"dc2", "shop"}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg, d := config("s1", nodeID(1), "10.0.0.1", true), deps(t)
+			cfg.AcceptsLinks, cfg.LAN.Identity.Restore = true, c.restored
+			d.Branches = func() []string { return c.branches }
+			p := New(cfg, d)
+			p.saved = []string{"dc2"}
+			var last time.Duration
+			for began := time.Now(); time.Since(began) < 2*branchesReturn; time.Sleep(time.Second) {
+				if _, err := p.Known(t.Context(), "shop"); err != nil {
+					last = time.Since(began)
+				}
+			}
+			if last != c.want {
+				t.Errorf("%s: Known(shop) failed until %v after the start, want %v", name, last, c.want)
+			}
+		})
+	}
+}
