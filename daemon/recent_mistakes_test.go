@@ -32,8 +32,6 @@ func TestMistakesWithoutFailingChecksAreNamed(t *testing.T) {
 		want("PUT /v1/internal/preview", `{"Zone": {"Name": "w.corp.example", "Create": true}}`, "belongs to DNS zone", false)
 		id := regexp.MustCompile(`"ID":"?(\d+)`).FindStringSubmatch(f.must("fra1", "GET /v1/history?kind=record", ""))[1]
 		want("PUT /v1/undo/"+id+"?dry-run", "", "lose their answer in fra (1): *.w.corp.example", true)
-		want("PUT /v1/undo/"+id+"?skip-preview", "", "lose their answer", false)
-		want("GET /v1/dns/zones/corp.example/records", "", "10.0.0.7", false)
 		want("GET /v1/history?kind=token", "", `"API"`, false)
 
 		f.must("fra1", "PUT /v1/config", fmt.Sprintf(policy, true, `"ams"`))

@@ -52,9 +52,6 @@ type UndoRequest struct {
 	ForwardFlag
 	ID     history.ID
 	DryRun bool
-	// SkipPreview is set by a caller that has shown a dry run. The reply to the write then lacks the notes on risks. Older servers
-	// ignore the field.
-	SkipPreview bool `cbor:",omitempty"`
 }
 
 // UndoReply carries the differences that the undo makes, and the warnings from the resulting write.

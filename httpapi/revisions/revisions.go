@@ -74,11 +74,7 @@ func (h handlers) undo(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &rpc.UndoRequest{Target: edge.Target(r), ID: id, DryRun: dry}
-	if in.SkipPreview, err = edge.Bool(r, "skip-preview"); err != nil {
-		return nil, err
-	}
-	out, err := rpc.Call(r.Context(), h.Caller, rpc.RevisionUndo, in)
+	out, err := rpc.Call(r.Context(), h.Caller, rpc.RevisionUndo, &rpc.UndoRequest{Target: edge.Target(r), ID: id, DryRun: dry})
 	if err != nil {
 		return nil, err
 	}

@@ -36,11 +36,7 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 	}
 	u := s.newUndoing(v, r, in.Target)
 	u.Effect = history.Compare(entryFor(v, r, in.ID.Datacenter), r.After, r.Before)
-	if in.SkipPreview && !in.DryRun {
-		err = u.write(store.WithUndo(ctx, store.Undo{Revision: r}))
-	} else {
-		err = u.run(ctx, in.DryRun)
-	}
+	err = u.run(ctx, in.DryRun)
 	switch {
 	case errors.Is(err, store.ErrChangedSince):
 		return nil, fault.Newf(fault.Conflict, `%s has changed since change %s: undo the later changes first, which "consul history" lists`,
@@ -51,7 +47,7 @@ func (s *Ops) undo(ctx context.Context, in *rpc.UndoRequest) (*rpc.UndoReply, er
 	return &u.UndoReply, nil
 }
 
-// run performs the undo with a preview. It begins with a dry run, because the risks can be found only before the write. The preview
+// run performs the undo. It always begins with a dry run, because the risks can be found only before the write. The dry run
 // only adds notes: the write itself refuses an object that has changed.
 func (u *undoWriter) run(ctx context.Context, dryRun bool) error {
 	if err := u.write(store.WithUndo(ctx, store.Undo{Revision: u.r, DryRun: true})); err != nil && !errors.Is(err, store.ErrDryRun) {

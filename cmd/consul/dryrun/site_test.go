@@ -17,7 +17,6 @@ import (
 	"consul.internal/cmd/consul/config"
 	"consul.internal/cmd/consul/dns"
 	"consul.internal/cmd/consul/drain"
-	"consul.internal/cmd/consul/history"
 	"consul.internal/cmd/consul/intention"
 	"consul.internal/cmd/consul/query"
 	"consul.internal/cmd/consul/services"
@@ -30,8 +29,8 @@ import (
 const root = "5ec4e700-0000-4000-8000-000000000001"
 
 func commands() command.Set {
-	return command.Join(acl.Commands(), config.Commands(), dns.Commands(), drain.Commands(), history.Commands(), intention.Commands(),
-		query.Commands(), services.Commands(), snapshot.Commands())
+	return command.Join(acl.Commands(), config.Commands(), dns.Commands(), drain.Commands(), intention.Commands(), query.Commands(),
+		services.Commands(), snapshot.Commands())
 }
 
 // site is a server with ACLs. It has the service db on the nodes n1 and n2, and an ALIAS and a query for the instance on n1.

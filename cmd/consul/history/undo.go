@@ -62,7 +62,7 @@ func undoOne(c *command.Command, text string, o undoOptions) error {
 	}
 	// The write returns its effect too, so a separate preview is needed only for the question.
 	asks := !o.dryRun && !o.yes && c.Interactive()
-	effect, err := undo(c, o.datacenter, id, url.Values{"dry-run": {strconv.FormatBool(o.dryRun || asks)}})
+	effect, err := undo(c, o.datacenter, id, o.dryRun || asks)
 	if err != nil {
 		return err
 	}
@@ -75,8 +75,7 @@ func undoOne(c *command.Command, text string, o undoOptions) error {
 		if !c.Confirm("Undo this change?") {
 			return command.Exit(1)
 		}
-		// Only the JSON output shows the effect again.
-		effect, err = undo(c, o.datacenter, id, url.Values{"skip-preview": {strconv.FormatBool(!o.asJSON)}})
+		effect, err = undo(c, o.datacenter, id, false)
 	}
 	switch {
 	case err != nil:
@@ -96,12 +95,13 @@ func writeOptions(dc string, parameters url.Values) *api.WriteOptions {
 	return opts.WithContext(command.WithParameters(context.Background(), parameters))
 }
 
-func undo(c *command.Command, dc string, id history.ID, parameters url.Values) (effect history.Comparison, err error) {
+func undo(c *command.Command, dc string, id history.ID, dryRun bool) (effect history.Comparison, err error) {
 	client, err := c.Open()
 	if err != nil {
 		return effect, err
 	}
-	if _, err := client.Raw().Write("/v1/undo/"+id.String(), nil, &effect, writeOptions(dc, parameters)); err != nil {
+	opts := writeOptions(dc, url.Values{"dry-run": {strconv.FormatBool(dryRun)}})
+	if _, err := client.Raw().Write("/v1/undo/"+id.String(), nil, &effect, opts); err != nil {
 		return effect, command.Failure("Error undoing change %s: %s", id, err)
 	}
 	return effect, nil
