@@ -218,17 +218,25 @@ const (
 // awaitsLinks reports whether this datacenter may be a hub that was just restored on empty disks, and is waiting for other
 // datacenters to redial their links. A hub cannot reach those datacenters itself, and its backup lists only enrolled branches.
 func (p *Pools) awaitsLinks() bool {
-	restored := p.self.Restore || p.restoring.Load()
-	age := time.Since(p.created)
-	if !restored || !p.cfg.AcceptsLinks || !p.inWAN() || age > branchesReturn {
-		return false
-	}
-	known := p.WANDatacenters()
-	if age <= linksReturn/2 || (age <= linksReturn && len(known) == 1) {
+	if p.isRestoredWithin(linksReturn/2) || len(p.awaitedBranches()) > 0 {
 		return true
 	}
-	isMissing := func(branch string) bool { return !slices.Contains(known, branch) }
-	return p.deps.Branches != nil && slices.ContainsFunc(p.deps.Branches(), isMissing)
+	return p.isRestoredWithin(linksReturn) && len(p.WANDatacenters()) == 1
+}
+
+// awaitedBranches returns the branches in the ledger that have not entered the WAN pool since a recent restore.
+func (p *Pools) awaitedBranches() []string {
+	if p.deps.Branches == nil || !p.isRestoredWithin(branchesReturn) {
+		return nil
+	}
+	known := p.WANDatacenters()
+	return slices.DeleteFunc(p.deps.Branches(), func(branch string) bool { return slices.Contains(known, branch) })
+}
+
+// isRestoredWithin reports whether this server accepts links, and started at most d ago in a cluster that was restored on empty disks.
+func (p *Pools) isRestoredWithin(d time.Duration) bool {
+	restored := p.self.Restore || p.restoring.Load()
+	return restored && p.cfg.AcceptsLinks && p.inWAN() && time.Since(p.created) <= d
 }
 
 // Datacenters returns the known datacenters: the local one first, then the rest by distance.

@@ -5,12 +5,18 @@ import (
 	"consul.internal/rpc"
 )
 
-// Problems returns a problem for each duplicate cluster, which is a second cluster with the name of a known datacenter.
-func (p *Pools) Problems() []condition.FederationProblem {
+// Problems returns a problem for each duplicate cluster, which is a second cluster with the name of a known datacenter. After a
+// rebuild, it also returns one for each branch that has not returned.
+func (p *Pools) Problems() (problems []condition.FederationProblem) {
 	if pool := p.wan.Load(); pool != nil {
-		return pool.Problems()
+		problems = pool.Problems()
 	}
-	return nil
+	for _, branch := range p.awaitedBranches() {
+		problems = append(problems, condition.FederationProblem{Datacenter: branch,
+			Text: "its names are SERVFAIL, because this datacenter was rebuilt and has not heard from the branch since. " +
+				`If the hub has a new address, run "consul join -wan ADDRESS" on the branch's servers. If the branch is gone, revoke it`})
+	}
+	return problems
 }
 
 // Recheck exchanges WAN gossip state with the server whose RPC address is addr, in case it now belongs to a new cluster.

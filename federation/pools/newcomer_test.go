@@ -1,6 +1,7 @@
 package pools
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,9 +58,12 @@ func TestRestoredHubWaitsForBranches(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			cfg, d := config("s1", nodeID(1), "10.0.0.1", true), deps(t)
 			cfg.AcceptsLinks, cfg.LAN.Identity.Restore = true, c.restored
-			d.Branches = func() []string { return c.branches }
+			d.Branches = func() []string { return slices.Clone(c.branches) }
 			p := New(cfg, d)
 			p.saved = []string{"dc2"}
+			if got := p.Problems(); (len(got) == 1 && got[0].Datacenter == "shop") != (c.want == branchesReturn) {
+				t.Errorf("%s: Problems() = %v, want one problem for shop only while that branch is awaited", name, got)
+			}
 			var last time.Duration
 			for began := time.Now(); time.Since(began) < 2*branchesReturn; time.Sleep(time.Second) {
 				if _, err := p.Known(t.Context(), "shop"); err != nil {

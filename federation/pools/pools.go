@@ -67,7 +67,7 @@ type Deps struct {
 	Revoked func(datacenter, server string) bool
 	Trusts  func(server string) bool
 	Beacon  func(payload []byte)
-	// Branches returns the branches that are not revoked. It is nil on an agent that is not enrolled.
+	// Branches returns a new slice with the branches that are not revoked. It is nil on an agent that is not enrolled.
 	Branches func() []string
 
 	ServersSet func()      // called after the router has received a new server list
