@@ -114,6 +114,7 @@ func TestInitEnrollAndRestore(t *testing.T) {
 	client.setUp("enroll", first.await("", "invite -server"), 1, "Enrol a machine again")
 	client.setUp("init", "", 1, "Enrol a machine again")
 	client.restart()
+	client.await("client", "members") // doctor tries the ports of an agent that does not answer, and so could take one from it
 	report := client.await("renews itself", "doctor", "-config-dir="+client.home+"/config")
 	if strings.Contains(report, "TLS is off") || strings.Contains(report, "not encrypted") {
 		t.Errorf("doctor takes the machine for unprotected:\n%s", report)
