@@ -224,7 +224,7 @@ func TestProbesEndWithTheirContext(t *testing.T) {
 	cancel()
 	r := newTestRunner(t, newRecord(), nil)
 	for _, def := range []definition.Check{
-		{HTTP: "http://192.0.2.1/"}, {TCP: "192.0.2.1:1"}, {UDP: "127.0.0.1:9"}, {GRPC: "192.0.2.1:1"}, {H2PING: "192.0.2.1:1"},
+		{HTTP: "http://127.0.0.1:1/"}, {TCP: "127.0.0.1:1"}, {UDP: "127.0.0.1:9"}, {GRPC: "127.0.0.1:1"}, {H2PING: "127.0.0.1:1"},
 		{Args: []string{"/bin/sleep", "1000"}}, {DockerContainerID: "c", Args: []string{"x"}},
 	} {
 		c := &check{id: "x", def: &def, kind: def.Kind(), maxSize: 100, slots: r.probes}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -20,6 +21,10 @@ import (
 const asProgram = "CONSUL_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
+	// doctor asks the machine's resolver for the agent's name. Tests must not, so only /etc/hosts answers.
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return nil, syscall.ECONNREFUSED
+	}}
 	if os.Getenv(asProgram) != "" {
 		main()
 	}
