@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"net"
+	"time"
 
 	"consul.internal/configs"
 	"consul.internal/federation/pools"
@@ -39,7 +40,7 @@ func (d *Daemon) newPools() *pools.Pools {
 	}
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon
-		deps.Branches = func() []string { return k.State().Ledger.ActiveBranches() }
+		deps.ExpectedBranches = func() []string { return k.State().Ledger.ExpectedBranches(time.Now()) }
 		deps.Revoked = func(datacenter, server string) bool { return k.State().Ledger.IsRevokedServer(datacenter, server) }
 		deps.Trusts = func(server string) bool { return k.State().Ledger.TrustsServer(k.State().Self.Site, server) }
 	}

@@ -283,6 +283,9 @@ func (p *Pool) RemoveDatacenter(dc string) error {
 	return nil
 }
 
+// IsRemoved reports whether a datacenter has left the pool or was removed from it, and has not been readmitted.
+func (p *Pool) IsRemoved(dc string) bool { return p.removed.has(dc) }
+
 // ReadmitDatacenter undoes RemoveDatacenter.
 func (p *Pool) ReadmitDatacenter(dc string) error {
 	if !p.removed.has(dc) {

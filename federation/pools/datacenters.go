@@ -190,7 +190,7 @@ func (p *Pools) Joining() bool {
 		defer p.known.mu.Unlock()
 		return p.known.joining
 	}
-	if p.awaitsLinks() || p.isLearning() {
+	if p.awaitsLinks() || len(p.awaitedBranches()) > 0 || p.isLearning() {
 		return true
 	}
 	if pool := p.wan.Load(); pool != nil {
@@ -206,37 +206,38 @@ func (p *Pools) startsWithoutDatacenters() bool {
 	return (len(p.cfg.WAN.RetryJoin) > 0 || dials) && len(p.saved) == 0 && p.inWAN()
 }
 
-const (
-	// linksReturn is how long a hub datacenter waits, after a restore, for other datacenters to redial their links to it. They retry at
-	// least every 4 s, so the wait is halved once any remote datacenter is known.
-	linksReturn = 20 * time.Second
-	// branchesReturn is how long it waits for the branches in its ledger. If the hub has a new address, an operator must give that
-	// address to each branch.
-	branchesReturn = time.Hour
-)
+// linksReturn is how long a hub datacenter waits, after a restore, for other datacenters to redial their links to it. They retry at
+// least every 4 s, so the wait is halved once any remote datacenter is known.
+const linksReturn = 20 * time.Second
 
 // awaitsLinks reports whether this datacenter may be a hub that was just restored on empty disks, and is waiting for other
-// datacenters to redial their links. A hub cannot reach those datacenters itself, and its backup lists only enrolled branches.
+// datacenters to redial their links. A hub cannot discover those datacenters itself: they are reachable only through the hub, and
+// only an enrolled hub has a list of them (see awaitedBranches).
 func (p *Pools) awaitsLinks() bool {
-	if p.isRestoredWithin(linksReturn/2) || len(p.awaitedBranches()) > 0 {
-		return true
+	age := time.Since(p.created)
+	if !p.cfg.AcceptsLinks || !p.inWAN() {
+		return false
 	}
-	return p.isRestoredWithin(linksReturn) && len(p.WANDatacenters()) == 1
+	if age > linksReturn || (age > linksReturn/2 && len(p.WANDatacenters()) > 1) {
+		return false
+	}
+	return p.self.Restore || p.restoring.Load()
 }
 
-// awaitedBranches returns the branches in the ledger that have not entered the WAN pool since a recent restore.
+// awaitedBranches returns the branches that this site expects after its rebuild, and that are not in the WAN pool yet. A branch that
+// was removed from the pool is not awaited.
 func (p *Pools) awaitedBranches() []string {
-	if p.deps.Branches == nil || !p.isRestoredWithin(branchesReturn) {
+	if p.deps.ExpectedBranches == nil || !p.inWAN() {
 		return nil
 	}
-	known := p.WANDatacenters()
-	return slices.DeleteFunc(p.deps.Branches(), func(branch string) bool { return slices.Contains(known, branch) })
-}
-
-// isRestoredWithin reports whether this server accepts links, and started at most d ago in a cluster that was restored on empty disks.
-func (p *Pools) isRestoredWithin(d time.Duration) bool {
-	restored := p.self.Restore || p.restoring.Load()
-	return restored && p.cfg.AcceptsLinks && p.inWAN() && time.Since(p.created) <= d
+	expected := p.deps.ExpectedBranches()
+	if len(expected) == 0 {
+		return nil
+	}
+	known, pool := p.WANDatacenters(), p.wan.Load()
+	return slices.DeleteFunc(expected, func(branch string) bool {
+		return slices.Contains(known, branch) || (pool != nil && pool.IsRemoved(branch))
+	})
 }
 
 // Datacenters returns the known datacenters: the local one first, then the rest by distance.

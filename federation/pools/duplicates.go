@@ -3,6 +3,7 @@ package pools
 import (
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
+	"fmt"
 )
 
 // Problems returns a problem for each duplicate cluster, which is a second cluster with the name of a known datacenter. After a
@@ -13,8 +14,9 @@ func (p *Pools) Problems() (problems []condition.FederationProblem) {
 	}
 	for _, branch := range p.awaitedBranches() {
 		problems = append(problems, condition.FederationProblem{Datacenter: branch,
-			Text: "its names are SERVFAIL, because this datacenter was rebuilt and has not heard from the branch since. " +
-				`If the hub has a new address, run "consul join -wan ADDRESS" on the branch's servers. If the branch is gone, revoke it`})
+			Text: fmt.Sprintf("its names are stale or SERVFAIL, because this branch has not been seen since the rebuild of %s. "+
+				`Check that it runs. If its hub has a new address, run "consul join -wan ADDRESS" on its servers. `+
+				`If it is gone for good, run "consul revoke -site=%s"`, p.self.Datacenter, branch)})
 	}
 	return problems
 }

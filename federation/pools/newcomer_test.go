@@ -44,35 +44,26 @@ func TestWaitForPeersEnds(t *testing.T) {
 	})
 }
 
-// TestRestoredHubWaitsForBranches checks that a restored hub denies no datacenter while a branch of its ledger has not dialed it.
-func TestRestoredHubWaitsForBranches(t *testing.T) {
+// TestRebuiltSiteWaitsForBranches checks that a server denies no datacenter while an expected branch is missing. The server has no
+// snapshot to restore, as after a restart.
+func TestRebuiltSiteWaitsForBranches(t *testing.T) {
 	for name, c := range map[string]struct {
-		restored bool
-		branches []string
-		want     time.Duration
+		expected []string
+		waits    bool
 	}{
-		"a branch is missing":      {true, []string{"dc2", "shop"}, branchesReturn},
-		"all branches have dialed": {true, []string{"dc2"}, linksReturn / 2},
-		"the hub was not restored": {false, []string{"dc2", "shop"}, 0},
+		"a branch is missing":      {[]string{"dc2", "shop"}, true},
+		"all branches have dialed": {[]string{"dc2"}, false},
+		"no branch is expected":    {nil, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			cfg, d := config("s1", nodeID(1), "10.0.0.1", true), deps(t)
-			cfg.AcceptsLinks, cfg.LAN.Identity.Restore = true, c.restored
-			d.Branches = func() []string { return slices.Clone(c.branches) }
-			p := New(cfg, d)
-			p.saved = []string{"dc2"}
-			if got := p.Problems(); (len(got) == 1 && got[0].Datacenter == "shop") != (c.want == branchesReturn) {
-				t.Errorf("%s: Problems() = %v, want one problem for shop only while that branch is awaited", name, got)
-			}
-			var last time.Duration
-			for began := time.Now(); time.Since(began) < 2*branchesReturn; time.Sleep(time.Second) {
-				if _, err := p.Known(t.Context(), "shop"); err != nil {
-					last = time.Since(began)
-				}
-			}
-			if last != c.want {
-				t.Errorf("%s: Known(shop) failed until %v after the start, want %v", name, last, c.want)
-			}
-		})
+		d := deps(t)
+		d.ExpectedBranches = func() []string { return slices.Clone(c.expected) }
+		p := New(config("s1", nodeID(1), "10.0.0.1", true), d)
+		p.saved = []string{"dc2"}
+		if known, err := p.Known(t.Context(), "shop"); known || (err != nil) != c.waits {
+			t.Errorf("%s: Known(shop) = %t, %v; want false, and an error only while the server waits", name, known, err)
+		}
+		if got := p.Problems(); (len(got) == 1 && got[0].Datacenter == "shop") != c.waits {
+			t.Errorf("%s: Problems() = %v, want one problem for shop only while the server waits", name, got)
+		}
 	}
 }

@@ -67,8 +67,8 @@ type Deps struct {
 	Revoked func(datacenter, server string) bool
 	Trusts  func(server string) bool
 	Beacon  func(payload []byte)
-	// Branches returns a new slice with the branches that are not revoked. It is nil on an agent that is not enrolled.
-	Branches func() []string
+	// ExpectedBranches calls the method of trust.Ledger with that name. It is nil on an agent that is not enrolled.
+	ExpectedBranches func() []string
 
 	ServersSet func()      // called after the router has received a new server list
 	NewServer  func()      // called when a new server is found

@@ -121,16 +121,6 @@ func (l *Ledger) Sites() (all []Site) {
 	return slices.Compact(all)
 }
 
-// ActiveBranches returns the sorted names of the branches that are not revoked.
-func (l *Ledger) ActiveBranches() (names []string) {
-	for _, site := range l.Sites() {
-		if site.Branch {
-			names = append(names, site.Datacenter)
-		}
-	}
-	return names
-}
-
 // Branches returns the names of all branches. A revoked branch stays in the set, because calls to it may still be in flight.
 func (l *Ledger) Branches() map[string]bool {
 	names := map[string]bool{}
