@@ -10,7 +10,6 @@ import (
 	"consul.internal/model/trust"
 	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
-	"github.com/hashicorp/go-memdb"
 )
 
 // readOnlyPolicy returns the policy for root's commands on every machine. It gives no access to keys, tokens or gossip keys.
@@ -143,28 +142,4 @@ func (s *Ops) deleteRevokedTokens(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// BorrowDNSToken lets this server use a peer's DNS token while its own does not exist, until ctx is done. That token is global,
-// so a server that enrols while the primary datacenter is down could otherwise not answer any DNS queries. The server also uses
-// the stored secret of its own token, which replication may deliver before or after the primary's reply.
-func (s *Ops) BorrowDNSToken(ctx context.Context, use func(secret string)) {
-	for ctx.Err() == nil {
-		id, ws, borrowed := s.keeper.State(), memdb.NewWatchSet(), ""
-		ws.Add(id.Changed)
-		now := s.Store.State().ACLs(ws)
-		now.Stamp()
-		if own := now.Token(id.Self.Accessors.DNS); own != nil {
-			borrowed = own.SecretID
-		} else if id.Self.HoldsRoot() {
-			now.TokenIndex() // adds new tokens to ws
-			for _, peer := range id.Ledger.ServersOf(id.Self.Site) {
-				if t := now.Token(peer.Accessors.DNS); t != nil {
-					borrowed = max(borrowed, t.SecretID) // the same choice in each round
-				}
-			}
-		}
-		use(borrowed)
-		_ = ws.WatchCtx(ctx) // fails only when ctx is done
-	}
 }
