@@ -66,3 +66,23 @@ func TestClientGetsNewSecretsWithoutLeader(t *testing.T) {
 		})
 	})
 }
+
+// TestClientWatchesServerThatMissesNewSecrets cuts the server that a client agent watches off from the others. The agent must get its
+// new secrets from another server, although the watched one reports no change.
+func TestClientWatchesServerThatMissesNewSecrets(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.enrolWatcher()
+		f.wantWeb("c", "c", "fra")
+		f.cutFrom("fra1", "fra2", "fra3")
+		f.wait(5 * time.Second) // for an election
+		want := f.replaceTokensAt("fra2", "c")
+		f.eventually("new secrets", func() error {
+			_, _ = f.resolve("c", "web.service.fra.consul.") // a refused query makes the agent try another server
+			if got := f.identity("c").Secrets(); got != want {
+				return fmt.Errorf("the agent has %v, want %v", got, want)
+			}
+			return nil
+		})
+		f.wantWeb("c", "c", "fra")
+	})
+}

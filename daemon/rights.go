@@ -35,11 +35,23 @@ func (d *Daemon) watchRights(ctx context.Context, own *view.Local) {
 func (d *Daemon) dnsRefused() func(datacenter string, err error) error {
 	report := d.watcher.OnRefusedDNS(d.settings.Node.Datacenter)
 	return func(datacenter string, err error) error {
-		if d.keeper != nil {
+		if d.mayHaveNewSecret(datacenter) {
 			d.keeper.TokenRefused()
 		}
 		return report(datacenter, err)
 	}
+}
+
+// mayHaveNewSecret reports whether a datacenter may refuse the DNS token because a new root has replaced its secret. A client agent's
+// token is local, and an exchange cannot repair a token that the operator has set.
+func (d *Daemon) mayHaveNewSecret(datacenter string) bool {
+	switch {
+	case d.keeper == nil:
+		return false
+	case d.settings.Server.Enabled:
+		return true
+	}
+	return datacenter == d.settings.Node.Datacenter && d.tokens.DNS() == d.keeper.State().Secrets().DNS
 }
 
 // watchTokens warns about agent tokens that are invalid or about to expire, until ctx is done.

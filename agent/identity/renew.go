@@ -29,6 +29,9 @@ const (
 	silentPause = 10 * time.Minute
 	// exchangeEvery is the longest time between two exchanges. This periodic exchange renews a branch's intermediate certificate.
 	exchangeEvery = 24 * time.Hour
+	// secretsDue is how long after a new root a client agent keeps asking for its new secrets. If they take longer, the servers are
+	// waiting for an upgrade or a leader.
+	secretsDue = 30 * time.Second
 	// maxContacts is how many addresses of a datacenter's servers are saved.
 	maxContacts = 8
 	// anyHub is a placeholder for the datacenter that a branch reaches at federation.link.
@@ -190,6 +193,11 @@ func (k *Keeper) awaitNews(ctx context.Context, datacenter string, version trust
 			defer cancel()
 			k.awaitOwnNews(ctx, offered)
 		})
+	} else {
+		k.wg.Go(func() {
+			defer cancel()
+			k.awaitMissedSecrets(ctx)
+		})
 	}
 	in.ReadOptions = rpc.ReadOptions{Target: rpc.Target{Datacenter: datacenter}, Consistency: rpc.Stale, MinIndex: 1}
 	for !k.State().NeedsRenewal(time.Now()) {
@@ -215,6 +223,22 @@ func (k *Keeper) awaitOwnNews(ctx context.Context, offered *State) {
 		case <-s.Changed:
 		case <-ctx.Done():
 		}
+	}
+}
+
+// awaitMissedSecrets returns when a client agent may have missed new secrets, or when ctx is done. The server that the agent watches
+// reports no change while it is cut off from its leader, so the agent must then ask another server.
+func (k *Keeper) awaitMissedSecrets(ctx context.Context) {
+	var overdue <-chan time.Time
+	s := k.State()
+	generation, _ := trust.GenerationOf(s.Self.Accessors.DNS, s.Secrets().DNS)
+	if generation < s.TokenGeneration && time.Since(s.NewTokens) < secretsDue {
+		overdue = time.After(time.Second)
+	}
+	select {
+	case <-overdue:
+	case <-k.tokenRefused:
+	case <-ctx.Done():
 	}
 }
 
