@@ -31,6 +31,8 @@ const (
 	// transit covers the way of a heartbeat or a change from a leader over a follower, the WAN and a
 	// relay to a client, and the 100 ms between two scenes.
 	transit = 300 * time.Millisecond
+	// sceneGap is how late the record may show an election, because raft's state is read only that often.
+	sceneGap = 100 * time.Millisecond
 	// verdictSlack is how late a verdict of R2 may come. The rule names no clock, so an agent may look at
 	// its datacenters once a second.
 	verdictSlack = time.Second

@@ -211,7 +211,7 @@ func (t *trial) variants(x *target, d *division, states []knowledge) (all []know
 			return t.verdicts(x, d, states)
 		}
 		all = append(all, tooOld)
-		if since := t.Asked - limit - transit; !x.forgotten && holds(t.self.reach[x.DC], unreachable, since, t.Done) {
+		if since := t.Asked - limit - transit; !x.forgotten && holds(t.self.reach[x.DC], unreachable, since, t.Done+sceneGap) {
 			if t.repairs.at(t.Done).from < since {
 				return all
 			}

@@ -159,6 +159,16 @@ func TestSteered(t *testing.T) {
 		},
 		{"beyond MaxStale", remote, steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(54, s2)}, "SERVFAIL", "21 stale|stale"},
 		{
+			"a return that the next scene shows", remote,
+			steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(54, s2), func(s *story) { s.cut(60.05) }},
+			"21|SERVFAIL", "22",
+		},
+		{
+			"a later return", remote,
+			steps{later(1, dc2, "a+", limit), said(50, remote, "21"), cut(54, s2), func(s *story) { s.cut(60.15) }},
+			"SERVFAIL", "21|21 stale",
+		},
+		{
 			"a relay with a later state", remote,
 			steps{later(1, dc2, "a+", limit), said(40, remote, "21"), cut(50, client), cut(58, s2)},
 			"21 stale|SERVFAIL", "stale",
