@@ -28,4 +28,4 @@ bench-federation: build ### measure a hub and SITES (default 100) datacenters wi
 	GO=$(GO) SITES=$(SITES) IDLE=$(IDLE) PROFILES=$(PROFILES) scripts/bench-federation.sh $(BINARY)
 
 bench-compare: ### compare the benchmarks of REF (default HEAD) with the working tree
-	GO=$(GO) BENCH='$(BENCH)' BENCHTIME=$(BENCHTIME) BENCHCOUNT=$(BENCHCOUNT) scripts/bench-compare.sh $(REF)
+	GO=$(GO) PACKAGES='$(PACKAGES)' BENCH='$(BENCH)' BENCHTIME=$(BENCHTIME) BENCHCOUNT=$(BENCHCOUNT) scripts/bench-compare.sh $(REF)
