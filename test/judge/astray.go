@@ -56,12 +56,16 @@ func (w *world) joinAstray() {
 	}
 }
 
-// joinMovedHub gives an extra branch the new address of its hub, if the only server of the hub has moved in this round. A hub does not
-// dial its branches, so nothing else can tell them.
-func (w *world) joinMovedHub(x *extra) {
-	hub := w.servers(x.DC)
-	if x.role == trust.NewBranch && len(hub) == 1 && hub[0].movedIn == w.rounds && w.running(x.machine) != nil {
-		w.await(func() error { return w.join(x.machine, hub[0]) })
+// joinMovedServer gives an extra machine the new address of the only server that it knows, if it cannot learn that address itself.
+// A hub does not dial its branches, and a client agent that has missed a gossip key cannot read the server's gossip.
+func (w *world) joinMovedServer(x *extra) {
+	servers := w.servers(x.DC)
+	if len(servers) > 1 || servers[0].movedIn != w.rounds || w.running(x.machine) == nil {
+		return
+	}
+	missesKey := x.role == trust.Client && w.identityOf(x.machine).Ledger.LAN.Keys[0] != w.identityOf(servers[0]).Ledger.LAN.Keys[0]
+	if x.role == trust.NewBranch || missesKey {
+		w.await(func() error { return w.join(x.machine, servers[0]) })
 	}
 }
 

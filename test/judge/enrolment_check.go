@@ -33,7 +33,7 @@ func (w *world) settleEnrolment() {
 			x.revoked = true
 		}
 		if x.enrolled != nil && !x.revoked {
-			w.joinMovedHub(x)
+			w.joinMovedServer(x)
 		}
 	}
 	w.checkCancellations()

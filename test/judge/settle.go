@@ -189,7 +189,11 @@ func (w *world) statusIsRight() error {
 // outlastsRound reports whether a problem in the status is about the DNS zones, which some datacenter has no right to copy, or about
 // a revoked machine that still runs.
 func (w *world) outlastsRound(problem string) bool {
-	revoked := slices.ContainsFunc(w.runningExtras(), func(x *extra) bool { return x.revoked && strings.Contains(problem, x.Name) })
+	revoked := slices.ContainsFunc(w.runningExtras(), func(x *extra) bool {
+		// A rebuild clears x.revoked, but the site may have learned the revocation from another datacenter.
+		remembered := x.revokedIn > 0 && strings.Contains(problem, "is revoked")
+		return (x.revoked || remembered) && strings.Contains(problem, x.Name)
+	})
 	return w.exempt(model.LastingFault, revoked || (slices.Contains(w.zoneless[:], true) && strings.Contains(problem, "DNS zones")))
 }
 
