@@ -294,6 +294,7 @@ func (u *upgradeCluster) snapshotsInstalled(i int) int {
 
 // reportsBadState reports whether a log line says that a server's state is wrong.
 func reportsBadState(line string) bool {
+	line = strings.ReplaceAll(line, "consul operator autopilot state", "") // a command that errors recommend
 	switch {
 	case strings.Contains(line, `computing next state: error="context canceled"`):
 		return false // autopilot was stopped, because the server no longer leads
