@@ -72,6 +72,10 @@ func (x *extra) site() string {
 	return x.DC.String()
 }
 
+// instanceName returns the name of the machine's own instance of extraService, without the domain. The name of the whole service
+// would not do: under a sticky policy for all services, its answer has only one of the instances.
+func (x *extra) instanceName() string { return x.Name + "." + extraService + ".service." + x.site() }
+
 // newExtra connects a machine that has only a key.
 func (w *world) newExtra(role trust.Role, neighbour *machine) *extra {
 	name := fmt.Sprintf("%s-x%d", neighbour.DC, len(w.enrolment.extras)+1)
@@ -160,7 +164,8 @@ func (w *world) tryEnrolment(ctx context.Context, x *extra, limit time.Duration)
 	if err != nil {
 		return err
 	}
-	x.enrolled, x.args = e, append(w.asideArguments(x.machine, e), "-hcl", fmt.Sprintf("services { name = %q, address = %q }", extraService, x.ip))
+	service := fmt.Sprintf("services { name = %q, address = %q, tags = [%q] }", extraService, x.ip, x.Name)
+	x.enrolled, x.args = e, append(w.asideArguments(x.machine, e), "-hcl", service)
 	if err := errors.Join(identity.Save(w.identityDir(x.machine), e.Identity), w.startAside(x.machine)); err != nil {
 		w.fail(Failure{Enrolment, err.Error()})
 	}

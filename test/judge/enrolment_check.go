@@ -136,7 +136,7 @@ func (w *world) isServing(x *extra) error {
 		return fmt.Errorf("%s has enrolled, but does not run", x)
 	}
 	server := w.servers(x.DC)[0]
-	err := cmp.Or(resolves(server, extraService+".service."+x.site(), x.machine), resolves(x.machine, server.node+".node."+x.DC.String(), server))
+	err := cmp.Or(resolves(server, x.instanceName(), x.machine), resolves(x.machine, server.node+".node."+x.DC.String(), server))
 	if err != nil || x.role.FoundsSite() {
 		return err
 	}
@@ -171,7 +171,7 @@ func (w *world) isLockedOut(x *extra) error {
 			return fmt.Errorf("%s is revoked, and has a gossip key of its pool", x)
 		}
 	}
-	if resolves(w.servers(x.DC)[0], extraService+".service."+x.site(), x.machine) == nil {
+	if resolves(w.servers(x.DC)[0], x.instanceName(), x.machine) == nil {
 		return fmt.Errorf("%s is revoked, and its service is in a current answer", x)
 	}
 	if x.role.FoundsSite() {
