@@ -468,10 +468,16 @@ func TestTraefikLike(t *testing.T) {
 		err   error
 	}
 	woken := make(chan result, 1)
-	go func() {
-		names, _, err := n.client.Catalog().Services(stale(index))
-		woken <- result{names, err}
-	}()
+	go func(index uint64) {
+		for { // the agent's first synchronisation may end the wait too
+			names, meta, err := n.client.Catalog().Services(stale(index))
+			if err != nil || len(names) > 0 || meta.LastIndex <= index {
+				woken <- result{names, err}
+				return
+			}
+			index = meta.LastIndex
+		}
+	}(index)
 	n.external(t, "app-1", "web", api.HealthPassing, "traefik.enable=true", "v1")
 	if r := <-woken; r.err != nil || !slices.Contains(r.names["web"], "traefik.enable=true") {
 		t.Fatalf("services %v, %v", r.names, r.err)
