@@ -82,9 +82,9 @@ type serviceEntry struct {
 // sent with the service, so that the instance never appears without its checks. An unchecked check (see below) is never held.
 //
 // Second, is a critical status a real failure? Only a real failure invalidates sessions. A check that the agent starts without a
-// recent saved result is unchecked, and the servers are told that it has not run. The check is graced for as long as the servers may
-// still believe that. If its first run fails, the status is critical before and after, but the check must be sent again to end the
-// grace; see unconfirmed.
+// recent saved result is unchecked, and the agent reports to the servers that it has not run. The check is graced while the catalog
+// may still contain that report. If its first run fails, the status is critical before and after, but the check must be sent again to
+// end the grace; see unconfirmed.
 //
 // Third, may a new output wait? Outputs change often, so they are normally deferred. The first output of a definition is sent at once;
 // ran and edited identify it.

@@ -58,7 +58,8 @@ func TestClusterStates(t *testing.T) {
 		"the gossip port is blocked": {func(w *ward) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "a", 4) + "," + server("n3", "a", 4) + "]"
 			w.agent["/v1/health/state/passing"] = `[{"Node":"n1","CheckID":"serfHealth"},{"Node":"n2","CheckID":"serfHealth"}]`
-		}, `fault gossip: this agent cannot reach .*: n2 \(127.0.0.1 port 0\) -> allow TCP and UDP .*8301.*\n(advice agent: member n3 .*\n|advice agent: member n2 .*\n)+`},
+		}, `fault gossip: this agent cannot reach .*: n2 \(127.0.0.1 port 0\) -> allow TCP and UDP .*8301.*\n` +
+			`(advice agent: member n3 .*\n|advice agent: member n2 .*\n)+`},
 		"servers without data wait for a lost one": {func(w *ward) {
 			leaderless(w, `[]`, server("n1", "", 1)+","+server("n2", "", 1))
 			enrolled(w, `"Awaited":{"Waiting":["n1","n2"],"Missing":["n3"]}`)
