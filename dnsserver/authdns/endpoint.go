@@ -46,41 +46,36 @@ type endpoint struct {
 	own  bool // the address is the service's, not its node's
 }
 
-// tagged returns the tagged LAN or WAN address of the given family. IPv6 takes precedence.
-func tagged(get func(tag string) string, fam family, wan bool) (netip.Addr, bool) {
-	tags := [...]string{catalog.TaggedLANIPv6, catalog.TaggedLANIPv4, ""}
+// tagged returns the tagged address of a node or service in the given family, and reports whether there is one. With wan, the
+// order is: a WAN address, a WAN host name, a LAN address. IPv6 takes precedence within each step.
+func tagged(get func(tag string) string, fam family, wan bool) (endpoint, bool) {
 	if wan {
-		tags = [...]string{catalog.TaggedWANIPv6, catalog.TaggedWANIPv4, catalog.TaggedWAN}
-	}
-	for _, t := range tags {
-		if t == "" {
-			continue
+		if a, ok := firstIP(get, fam, catalog.TaggedWANIPv6, catalog.TaggedWANIPv4, catalog.TaggedWAN); ok {
+			return endpoint{addr: a}, true
 		}
-		if s := get(t); s != "" {
-			if a, ok := parseIP(s); ok && fam.has(a) {
-				return a, true
-			}
+		if e := parseAddress(get(catalog.TaggedWAN), fam); e.host != "" {
+			return e, true
+		}
+	}
+	a, ok := firstIP(get, fam, catalog.TaggedLANIPv6, catalog.TaggedLANIPv4)
+	return endpoint{addr: a}, ok
+}
+
+// firstIP returns the address of the first tag that has an IP address of the given family.
+func firstIP(get func(tag string) string, fam family, tags ...string) (netip.Addr, bool) {
+	for _, t := range tags {
+		if a, ok := parseIP(get(t)); ok && fam.has(a) {
+			return a, true
 		}
 	}
 	return netip.Addr{}, false
 }
 
-// wanHost returns addr, fully qualified, if wan is set and addr is a host name, and "" otherwise.
-func wanHost(addr string, wan bool) string {
-	if _, isIP := parseIP(addr); !wan || isIP {
-		return ""
-	}
-	return parseAddress(addr, anyFamily).host
-}
-
 // nodeEndpoint returns a node's address in the given family, preferring its tagged addresses.
 func nodeEndpoint(n *catalog.Node, fam family, wan bool) endpoint {
 	if len(n.TaggedAddresses) > 0 {
-		if a, ok := tagged(n.TaggedAddress, fam, wan); ok {
-			return endpoint{addr: a}
-		}
-		if host := wanHost(n.TaggedAddresses[catalog.TaggedWAN], wan); host != "" {
-			return endpoint{host: host}
+		if e, ok := tagged(n.TaggedAddress, fam, wan); ok {
+			return e
 		}
 	}
 	return parseAddress(n.Address, fam)
@@ -92,11 +87,9 @@ func nodeEndpoint(n *catalog.Node, fam family, wan bool) endpoint {
 func instanceEndpoint(i *catalog.Instance, fam family, wan bool, qname string) endpoint {
 	s := i.Service
 	if len(s.TaggedAddresses) > 0 {
-		if a, ok := tagged(s.TaggedAddress, fam, wan); ok {
-			return endpoint{addr: a, own: true}
-		}
-		if host := wanHost(s.TaggedAddresses[catalog.TaggedWAN].Address, wan); host != "" {
-			return endpoint{host: host, own: true}
+		if e, ok := tagged(s.TaggedAddress, fam, wan); ok {
+			e.own = true
+			return e
 		}
 	}
 	if s.Address != "" {
