@@ -190,10 +190,8 @@ func startFormer(t *testing.T, old string) *upgradeCluster {
 		u.start(i, false)
 	}
 	u.await("three voters", 3)
-	for _, path := range []string{"/v1/connect/ca/roots", "/v1/dns/zones", "/v1/agent/status"} { // new in 0.2.0, 0.3.0 and 0.4.0
-		if status, _ := u.servers[0].request(t, http.MethodGet, path, nil); status != http.StatusNotFound {
-			u.former++
-		}
+	if status, _ := u.servers[0].request(t, http.MethodGet, "/v1/connect/ca/roots", nil); status != http.StatusNotFound {
+		u.former = max(2, harness.Release(t, old)) // the route is new in 0.2.0
 	}
 	u.mesh = u.startMesh()
 	if u.hadZones() {

@@ -1,8 +1,8 @@
 #!/bin/bash
 # test-machines.sh BINARY [OPTION...]: packages BINARY, and runs test/machines with the OPTIONs of go test. It needs root and Debian.
-# The package of the release FROM, and a layer with the Debian packages of the machines, are cached.
+# The packages of the release FROM and of 0.4.0, and a layer with the Debian packages of the machines, are cached.
 set -euo pipefail
-binary=$(realpath "$1") go=${GO:-go} from=${FROM:-5a8391f}
+binary=$(realpath "$1") go=${GO:-go} from=${FROM:-7364b34}
 cd "$(dirname "$0")/.."
 [ "$(id -u)" = 0 ] || { echo "test-machines: root is needed for namespaces; nothing was tested" >&2; exit 1; }
 # The mounts of this script end with it.
@@ -13,7 +13,6 @@ packages=(bind9-dnsutils ca-certificates curl dbus dnsmasq-base ifupdown iproute
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/consul-machines
 # The layer has a copy of dpkg's database, so it fits only while this machine keeps its packages.
 layer=$cache/layer-$(cat /var/lib/dpkg/status - <<<"${packages[*]}" | cksum | cut -d' ' -f1).tar
-former=$cache/consul-$(git rev-parse --short=12 "$from^{commit}").deb
 
 # make_layer installs the packages into an overlay. On this machine itself they would take over the resolver.
 make_layer() {
@@ -36,14 +35,20 @@ make_layer() {
 	rm -rf "$work/install"
 }
 
-# make_former builds the package with the release's own scripts, and without the programs beside the agent.
-make_former() {
-	mkdir "$work/former"
-	git archive "$from" | tar -x -C "$work/former"
-	(cd "$work/former" && make -s build GO="$go" && FORMATS=deb scripts/packages.sh build/consul build >/dev/null)
-	cp "$work"/former/build/packages/*.deb "$former.new"
-	mv "$former.new" "$former"
-	rm -rf "$work/former"
+# add_release COMMIT NAME gives the machines the package of a release as /srv/NAME. It builds the package with the release's own
+# scripts, and without the programs beside the agent.
+add_release() {
+	local cached
+	cached=$cache/consul-$(git rev-parse --short=12 "$1^{commit}").deb
+	if [ ! -e "$cached" ]; then
+		mkdir "$work/former"
+		git archive "$1" | tar -x -C "$work/former"
+		(cd "$work/former" && make -s build GO="$go" && FORMATS=deb scripts/packages.sh build/consul build >/dev/null)
+		cp "$work"/former/build/packages/*.deb "$cached.new"
+		mv "$cached.new" "$cached"
+		rm -rf "$work/former"
+	fi
+	install -D -m 0644 "$cached" "$work/layer/srv/$2"
 }
 
 work=$(mktemp -d)
@@ -53,14 +58,14 @@ mkdir -p "$cache" "$work"/{layer,bin,disks} build
 exec 9<"$cache"
 flock 9
 [ -e "$layer" ] || make_layer
-[ -e "$former" ] || make_former
 tar -C "$work/layer" --xattrs --xattrs-include='*' -xf "$layer"
+add_release "$from" consul-former.deb
+add_release 5a8391f consul-0.4.0.deb
 exec 9<&-
 
 cp "$binary" "$work/bin/consul" # leaves out the programs beside it
 FORMATS=deb scripts/packages.sh "$work/bin/consul" "$work" >/dev/null
 install -D -m 0644 "$work"/packages/*.deb "$work/layer/srv/consul.deb"
-install -m 0644 "$former" "$work/layer/srv/consul-former.deb"
 "$go" test -c -tags interop -o "$work/bin/machines.test" ./test/machines
 echo "test-machines: prepared after ${SECONDS}s"
 LAYER=$work/layer TMPDIR=$work/disks "$work/bin/machines.test" -test.v -boot "$PWD/scripts/boot.sh" "${@:2}"

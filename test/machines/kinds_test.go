@@ -17,7 +17,7 @@ type kind struct {
 	lateFlag    bool // the machine first enrols without -resolver
 	reinstalled bool // the package is removed and installed again before the purge
 
-	brokenByFormer []string // the names that the former release's -resolver breaks until the upgrade
+	brokenByRelease4 []string // the names that -resolver of release 0.4.0 breaks until the upgrade
 
 	secondAddress string // what eth0 gets for good after the enrolment; the cluster cannot reach it
 	newLease      bool   // DHCP gives the client another address while its agent runs
@@ -36,9 +36,9 @@ func kinds() []kind {
 		{name: "plain-ipv6", network: privateIPv6, setUp: privateIPv6.static("eth0", clientHost) + resolvConf(privateIPv6)},
 
 		{name: "resolved", setUp: static + resolved("DNS="+upstream), reinstalled: true},
-		{name: "resolved-tls", brokenByFormer: []string{anyOutsideName, nodeName},
+		{name: "resolved-tls", brokenByRelease4: []string{anyOutsideName, nodeName},
 			setUp: static + resolved("DNS="+upstream+"#"+upstreamName, "DNSOverTLS=yes")},
-		{name: "resolved-local-upstream", brokenByFormer: []string{anyOutsideName}, setUp: static + resolved("DNS=127.0.2.1") +
+		{name: "resolved-local-upstream", brokenByRelease4: []string{anyOutsideName}, setUp: static + resolved("DNS=127.0.2.1") +
 			unbound("interface: 127.0.2.1", "forward-zone:", "name: .", "forward-addr: "+upstream)},
 		{name: "resolved-later-drop-in", setUp: static + resolved() +
 			file("/etc/systemd/resolved.conf.d/dns_servers.conf", "[Resolve]", "DNS="+upstream)},

@@ -101,7 +101,10 @@ func (s *site) liveUpgraded() {
 	if s.secondAddress != "" {
 		s.addAddress()
 	}
-	working := without([]string{anyOutsideName, nodeName}, s.brokenByFormer)
+	working, fromRelease4 := []string{anyOutsideName, nodeName}, s.client.hasRelease4()
+	if fromRelease4 {
+		working = without(working, s.brokenByRelease4)
+	}
 	if s.refused {
 		working = []string{anyOutsideName}
 	}
@@ -110,8 +113,8 @@ func (s *site) liveUpgraded() {
 	s.server.run("dpkg -i " + presentPackage)
 	s.server.insist("consul kv put upgraded && consul doctor")
 	s.withoutGap("dpkg -i "+presentPackage+"; sleep 1", working...)
-	if s.refused {
-		// The former release has changed a file that the present one would leave alone.
+	if s.refused && fromRelease4 {
+		// That release has changed a file that the present one would leave alone.
 		s.checkOutside()
 		s.checkAgent()
 		s.step("turn the resolver off")

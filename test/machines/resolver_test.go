@@ -120,7 +120,7 @@ func undoAndRepeat(t *testing.T, name string) {
 }
 
 func keepChangedRecursors(t *testing.T) {
-	s := siteOfKind(t, "resolved", formerPackage)
+	s := siteOfKind(t, "resolved", release4Package)
 	s.client.run(`consul enroll -file=/root/invitation -resolver; echo 'recursors = ["10.9.0.77"]' >/etc/consul.d/more.hcl`)
 	before := s.resolverFiles()
 	s.client.run("dpkg -i " + presentPackage)

@@ -8,13 +8,15 @@ import (
 	"strings"
 	"testing"
 
+	"consul.internal/internal/version"
 	"consul.internal/test/harness"
 )
 
-// scripts/test-machines.sh puts both packages on every machine.
+// scripts/test-machines.sh puts these packages on every machine.
 const (
-	presentPackage = "/srv/consul.deb"
-	formerPackage  = "/srv/consul-former.deb"
+	presentPackage  = "/srv/consul.deb"
+	formerPackage   = "/srv/consul-former.deb"
+	release4Package = "/srv/consul-0.4.0.deb" // an upgrade converts what its flag -resolver has written
 )
 
 // network is the prefix of a site's addresses.
@@ -98,7 +100,7 @@ func newSite(t *testing.T, k kind, deb string) *site {
 	s.awaitNetwork()
 
 	s.server.run("dpkg -i " + deb)
-	if deb == formerPackage && s.serverSetUp != "" { // the former release would choose a bridge
+	if s.serverSetUp != "" && s.server.hasRelease4() { // that release would choose a bridge
 		s.server.run("consul init -bind=" + s.network.address(serverHost))
 	} else {
 		s.server.run("consul init -resolver")
@@ -174,3 +176,6 @@ func daemon(name, command string, settings ...string) string {
 	unit := append([]string{"[Unit]", "After=network-online.target", "[Service]", "ExecStart=" + command}, settings...)
 	return file("/etc/systemd/system/"+name+".service", unit...) + "systemctl add-wants multi-user.target " + name + "\n"
 }
+
+// hasRelease4 reports whether release 0.4.0 is installed.
+func (m *machine) hasRelease4() bool { return version.IsRelease4(m.run("consul version")) }

@@ -19,7 +19,8 @@ const releasedTargets = `
 	simulate test test-all test-backup test-cluster test-discover test-docs test-follow test-hostile test-identity
 	test-kubernetes test-large test-long test-migrate test-packages test-upgrade torture torture-names uninstall
 	vulnerabilities
-	bench-enrol bench-table help-all interop-address interop-terraform release test-release test-restarts`
+	bench-enrol bench-table help-all interop-address interop-terraform release test-release test-restarts
+	cross interop-ansible machine mutate test-arm test-machines test-portable test-registrations`
 
 // runMake runs make in the repository, without the flags of the make that runs this test.
 func runMake(t *testing.T, args ...string) (string, error) {
