@@ -18,6 +18,10 @@ func (d *Daemon) publishZones(ctx context.Context) {
 		Local: func() ([]string, *dnszone.List) {
 			return []string{d.settings.DNS.Domain, d.settings.DNS.AltDomain}, dnsserver.NewDirect(d.dns).ForwardZones()
 		},
+		Replies: func() routing.Replies {
+			stats := d.dns.Stats()
+			return routing.Replies{Failed: stats.Failed(), Cut: stats.Truncated}
+		},
 	}
 	d.wg.Go(func() { p.Run(ctx) })
 }

@@ -57,6 +57,9 @@ type Stats struct {
 	Recursion      recurse.Stats    // counters for forwarded queries
 }
 
+// Failed returns the number of replies with SERVFAIL.
+func (s *Stats) Failed() uint64 { return s.Rcodes[dns.RcodeServerFailure] }
+
 // Stats returns a snapshot of the server's counters.
 func (s *Server) Stats() Stats {
 	c := &s.count

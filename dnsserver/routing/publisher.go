@@ -2,6 +2,7 @@ package routing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -31,15 +32,17 @@ type Source interface {
 	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }
 
-// Publisher keeps the agent's Listing up to date while the LinkRequest exists.
+// Publisher keeps the agent's Listing and its ResetFile up to date while the LinkRequest exists.
 type Publisher struct {
 	DataDir, Datacenter string
 	Source              Source
 	// Local returns the agent's domains, and the forwarded zones of its configuration.
-	Local  func() (domains []string, forwarded *dnszone.List)
-	Logger *zap.Logger
+	Local   func() (domains []string, forwarded *dnszone.List)
+	Replies func() Replies
+	Logger  *zap.Logger
 
 	listed   map[string]listedZone // by name; nil until the first request
+	resets   resets
 	failures logx.Throttle
 }
 
@@ -49,17 +52,28 @@ type listedZone struct {
 	sum uint64
 }
 
-// Run publishes until ctx is done.
+// Run publishes until ctx is done. The agent's DNS server must be listening.
 func (p *Publisher) Run(ctx context.Context) {
-	for running := true; running; running = sleep.For(ctx, sleep.Aligned(publishEvery)) {
+	for running := true; running; running = p.pause(ctx) {
 		if _, err := os.Stat(LinkRequest(p.DataDir)); err != nil {
 			continue
 		}
-		if err := p.publish(ctx); err != nil && p.failures.Allow(time.Minute) {
+		err := cmp.Or(p.resets.ask(p.DataDir, p.Replies(), time.Now()), p.publish(ctx))
+		if err != nil && p.failures.Allow(time.Minute) {
 			p.Logger.Warn("could not list the DNS zones for the machine's resolver, so the resolver will miss changes; "+
 				"check data_dir", zap.Error(err))
 		}
 	}
+}
+
+// pause waits for the next round, and notes whether the agent was frozen meanwhile. It reports false when ctx is done.
+func (p *Publisher) pause(ctx context.Context) bool {
+	began := time.Now()
+	running := sleep.For(ctx, sleep.Aligned(publishEvery))
+	if time.Since(began) > frozenAfter {
+		p.resets.answering = false
+	}
+	return running
 }
 
 func (p *Publisher) publish(ctx context.Context) error {

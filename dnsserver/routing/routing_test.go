@@ -127,6 +127,7 @@ func TestPublisher(t *testing.T) {
 			p := &Publisher{DataDir: dataDir, Datacenter: "dc1", Source: src, Logger: zaptest.NewLogger(t), Local: func() ([]string, *dnszone.List) {
 				return []string{"Consul.", ""}, dnszone.NewList([]dnszone.ListEntry{forward("vpn.org.", "10.0.0.1")})
 			}}
+			p.Replies = func() Replies { return Replies{} }
 			var wg sync.WaitGroup
 			ctx, cancel := context.WithCancel(t.Context())
 			wg.Go(func() { p.Run(ctx) })
@@ -160,8 +161,14 @@ func TestPublisher(t *testing.T) {
 		}
 		expect("with a request", list, zones, want)
 		stop()
+		if err := os.Remove(ResetFile(dataDir)); err != nil {
+			t.Errorf("the agent has not asked for a reset: %v", err)
+		}
 		defer start()()
 		expect("while a server loads its data", dnszone.UnknownList(), nil, want)
+		if _, err := os.Stat(ResetFile(dataDir)); err != nil {
+			t.Errorf("the agent has not asked for a reset at its second start: %v", err)
+		}
 		expect("while a zone cannot be loaded", list, nil, want)
 		expect("without zones", nil, nil, Listing{Domains: want.Domains, Zones: []Zone{{Name: "vpn.org"}}})
 	})

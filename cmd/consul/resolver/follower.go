@@ -38,6 +38,7 @@ type follower struct {
 	*Machine
 	request
 	listing routing.Listing // the last one that could be read
+	reset   *string         // the stamp of routing.ResetFile at the last reset; nil before the first one
 }
 
 func (m *Machine) follow(ctx context.Context) error {
@@ -49,12 +50,15 @@ func (m *Machine) follow(ctx context.Context) error {
 	var applied, lastErr string
 	var due time.Time
 	for pause := time.Duration(0); sleep.For(ctx, pause); {
-		stamp := f.stamp()
+		stamp := f.stamp(routing.ListingFile(dataDir), routing.ResetFile(dataDir), stubConf)
 		if stamp == applied && time.Now().Before(due) {
 			continue
 		}
 		unread := f.readListing()
 		err := f.apply(ctx)
+		if err == nil {
+			err = f.resetFeatures(ctx)
+		}
 		if pause = pollEvery; err == nil {
 			applied, due = stamp, time.Now().Add(reviewEvery)
 			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // systemd reports a missing message
@@ -73,14 +77,28 @@ func (m *Machine) follow(ctx context.Context) error {
 	return nil
 }
 
-// stamp returns a text that changes whenever the agent's listing or the machine's search domains change.
-func (f *follower) stamp() (text string) {
-	for _, name := range []string{routing.ListingFile(dataDir), stubConf} {
+// stamp returns a text that changes whenever one of the files changes.
+func (f *follower) stamp(names ...string) (text string) {
+	for _, name := range names {
 		if info, err := os.Lstat(f.path(name)); err == nil {
 			text += fmt.Sprintln(name, info.ModTime().UnixNano(), info.Size())
 		}
 	}
 	return text
+}
+
+// resetFeatures makes systemd-resolved try EDNS and UDP again, if the agent has asked for that. routing.ResetFile has the reasons.
+// The first call always resets, because the agent may have asked while no follower ran.
+func (f *follower) resetFeatures(ctx context.Context) error {
+	asked := f.stamp(routing.ResetFile(dataDir))
+	if f.reset != nil && *f.reset == asked {
+		return nil
+	}
+	if _, err := f.Run(ctx, "resolvectl", "reset-server-features"); err != nil {
+		return err
+	}
+	f.reset = &asked
+	return nil
 }
 
 // readListing reads the agent's listing. It keeps the previous listing if the file is missing or invalid.

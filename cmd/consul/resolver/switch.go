@@ -141,7 +141,7 @@ func (m *Machine) Off(ctx context.Context) error {
 	case !wasOn:
 		m.say("The machine's resolver does not use the agent. Nothing was changed.")
 	}
-	return durable.Remove(m.path(routing.ListingFile(dataDir)))
+	return durable.Remove(m.path(routing.ListingFile(dataDir)), m.path(routing.ResetFile(dataDir)))
 }
 
 // try makes a change, and undoes it if a lookup fails afterwards. An empty domain is not looked up.
