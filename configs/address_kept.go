@@ -2,17 +2,15 @@ package configs
 
 import (
 	"encoding/json"
-	"io"
 	"maps"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/untrusted"
 )
 
 // A template, or a bind_addr of 0.0.0.0, chooses among the machine's addresses. The choice can change when the machine gains an address,
@@ -24,8 +22,8 @@ import (
 
 const (
 	keptFile = "addresses.json"
-	// maxDataFile limits how much of a file in data_dir is read. Root's commands also read these files, which the agent's user owns.
-	maxDataFile = 4 << 20
+	// These are the size limits of keptFile, and of serf's snapshot of the largest pool.
+	maxKeptFile, maxSerfSnapshot = 1 << 20, 16 << 20
 )
 
 // chosenAddrs maps the values of address keys to the addresses that they resolved to.
@@ -60,22 +58,15 @@ func (a *Addresses) Missing() netip.Addr { return a.missing }
 
 // readChosen returns the saved choices, or nil if the file is missing or damaged. The values are then evaluated again.
 func readChosen(dataDir string) (c chosenAddrs) {
-	if json.Unmarshal(readDataFile(filepath.Join(dataDir, keptFile)), &c) != nil {
+	if json.Unmarshal(readDataFile(filepath.Join(dataDir, keptFile), maxKeptFile), &c) != nil {
 		return nil
 	}
 	return c
 }
 
-func readDataFile(path string) []byte {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		return nil
-	}
-	text, _ := io.ReadAll(io.LimitReader(f, maxDataFile)) // the callers cope with a part
+// readDataFile returns nil if the file cannot be read. Root's commands also read these files, which the agent's user owns.
+func readDataFile(path string, limit int64) []byte {
+	text, _ := untrusted.ReadFile(path, limit)
 	return text
 }
 
@@ -90,7 +81,7 @@ func (r *locator) recall(dataDir, node string) {
 		return
 	}
 	var last netip.AddrPort
-	for line := range strings.Lines(string(readDataFile(filepath.Join(dataDir, "serf", "local.snapshot")))) {
+	for line := range strings.Lines(string(readDataFile(filepath.Join(dataDir, "serf", "local.snapshot"), maxSerfSnapshot))) {
 		if at, ok := strings.CutPrefix(strings.TrimSpace(line), "alive: "+node+" "); ok {
 			last, _ = netip.ParseAddrPort(at)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/untrusted"
 )
 
 // Load parses the agent command's arguments and loads the configuration sources they name. It
@@ -170,7 +171,7 @@ func (l *loader) path(path string) {
 			l.fail("file %s has unknown extension; must be .hcl or .json, or config format must be set", path)
 			return
 		}
-		l.file(path, format)
+		l.file(path, format, openNamed)
 		return
 	}
 	entries, err := os.ReadDir(path) // sorted by name
@@ -197,7 +198,7 @@ func (l *loader) path(path string) {
 			l.warnings = append(l.warnings, SkippedFile+full+", extension must be .hcl or .json, or config format must be set")
 			continue
 		}
-		l.file(full, format)
+		l.file(full, format, openFound)
 	}
 }
 
@@ -223,8 +224,17 @@ func (l *loader) format(path string) string {
 	return ""
 }
 
-func (l *loader) file(path, format string) {
-	f, err := os.Open(path)
+// openNamed opens a file that the operator has named, which may be a pipe.
+func openNamed(path string) (io.ReadCloser, error) { return os.Open(path) }
+
+// openFound opens a file in a directory. Root's commands read it too, and the agent's user may own the directory.
+func openFound(path string) (io.ReadCloser, error) {
+	text, err := untrusted.ReadTarget(path, hclconf.MaxInput)
+	return io.NopCloser(bytes.NewReader(text)), err
+}
+
+func (l *loader) file(path, format string, open func(string) (io.ReadCloser, error)) {
+	f, err := open(path)
 	if err != nil {
 		l.fail("config: Open failed on %s. %w", path, err)
 		return

@@ -69,7 +69,7 @@ func (s *Settings) sumCertificates() checksums {
 		if isStream(path) {
 			continue
 		}
-		if text, err := hclconf.ReadPEM(path); err == nil {
+		if text, err := hclconf.ReadAgentPEM(path); err == nil {
 			sums[path] = sha256.Sum256(text)
 		}
 	}

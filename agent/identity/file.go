@@ -4,16 +4,14 @@
 package identity
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/untrusted"
 	"consul.internal/model/trust"
 )
 
@@ -31,19 +29,19 @@ type envelope struct {
 	Identity json.RawMessage
 }
 
-// Load reads the identity in dir, with its journal. The error wraps fs.ErrNotExist if there is none.
+// Load reads the identity in dir, with its journal. The error wraps fs.ErrNotExist if there is none. Commands use Inspect.
 func Load(dir string) (*trust.Identity, error) {
 	journal, unreadable := readJournal(dir) // first, because a running agent may move its records into File
 	path := filepath.Join(dir, File)
-	data, err := readRegular(path, maxFile)
+	data, err := untrusted.ReadFile(path, maxFile)
 	if err != nil {
-		return nil, fmt.Errorf(`could not read this machine's identity; "consul init" or "consul enroll" creates it: %w`, err)
+		return nil, errUnreadable(err)
 	}
 	var e envelope
 	id := new(trust.Identity)
 	intact := json.Unmarshal(data, &e) == nil && e.Format == fileFormat && e.Sum == crc32.ChecksumIEEE(e.Identity)
 	if !intact || json.Unmarshal(e.Identity, id) != nil || id.Ledger == nil || len(id.Ledger.Roots) == 0 {
-		return nil, fmt.Errorf("%s is damaged, or from a later release: restore it, or revoke this machine, delete the file and enrol again", path)
+		return nil, errDamaged(path)
 	}
 	if unreadable != nil {
 		return nil, unreadable
@@ -52,17 +50,12 @@ func Load(dir string) (*trust.Identity, error) {
 	return id, nil
 }
 
-// readRegular reads at most limit bytes of a file. Root's commands read files that the agent's user can replace with a pipe or a link.
-func readRegular(path string, limit int64) ([]byte, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		return nil, cmp.Or(err, fmt.Errorf("%s is not a regular file", path))
-	}
-	return io.ReadAll(io.LimitReader(f, limit))
+func errUnreadable(cause error) error {
+	return fmt.Errorf(`could not read this machine's identity; "consul init" or "consul enroll" creates it: %w`, cause)
+}
+
+func errDamaged(path string) error {
+	return fmt.Errorf("%s is damaged, or from a later release: restore it, or revoke this machine, delete the file and enrol again", path)
 }
 
 // Save replaces the identity in dir. Only the owner can read it.

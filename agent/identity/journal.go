@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/untrusted"
 	"consul.internal/model/trust"
 )
 
@@ -39,7 +40,7 @@ func appendJournal(dir string, self *trust.Machine, machines []*trust.Machine) e
 
 // readJournal returns the content of the journal in dir, or nothing if there is no journal.
 func readJournal(dir string) ([]byte, error) {
-	data, err := readRegular(filepath.Join(dir, Journal), maxFile)
+	data, err := untrusted.ReadFile(filepath.Join(dir, Journal), maxFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("could not read the records of new machines; check the permissions of identity_dir: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/untrusted"
 	"consul.internal/model/trust"
 )
 
@@ -47,7 +48,7 @@ var localSecretForm = regexp.MustCompile(`^[A-Z2-7]{26,128}$`)
 // LoadLocalSecret reads the secret in dir. It checks each field that commands send or print, because the agent's user writes the file.
 func LoadLocalSecret(dir string) (*LocalSecret, error) {
 	path := filepath.Join(dir, LocalSecretFile)
-	data, err := readRegular(path, maxLocalSecretFile)
+	data, err := untrusted.ReadFile(path, maxLocalSecretFile)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func loadTrust(file string, old *trust) (*trust, error) {
 	t := &trust{sessions: tls.NewLRUClientSessionCache(0)}
 	if file != "" {
 		var err error
-		if t.pem, err = hclconf.ReadPEM(file); err != nil {
+		if t.pem, err = hclconf.ReadAgentPEM(file); err != nil {
 			return nil, fault.InKey(key, "%s: %w", key, err)
 		}
 		if t.roots, err = x509.SystemCertPool(); err != nil {

@@ -16,6 +16,7 @@ import (
 	"consul.internal/internal/durable"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/sleep"
+	"consul.internal/internal/untrusted"
 	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
@@ -90,7 +91,7 @@ func (p *Publisher) publish(ctx context.Context) error {
 		return nil
 	}
 	text, err := json.Marshal(p.listing(ctx, stored))
-	if former, _ := os.ReadFile(path); err != nil || bytes.Equal(former, text) {
+	if former, _ := untrusted.ReadFile(path, maxListing); err != nil || bytes.Equal(former, text) {
 		return err
 	}
 	return durable.WriteFile(path, text)

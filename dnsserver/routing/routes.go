@@ -36,7 +36,7 @@ func Routes(domain string, l Listing, others []string) ([]string, []Problem) {
 	for _, name := range others {
 		t.others[name] = true
 	}
-	zones := slices.Clone(l.Zones[:min(len(l.Zones), 2*dnszone.MaxZones)]) // the cluster's, and those in the agent's file
+	zones := slices.Clone(l.Zones[:min(len(l.Zones), maxZones)])
 	slices.SortStableFunc(zones, func(a, b Zone) int { return shorterFirst(a.Name, b.Name) })
 	for _, name := range append([]string{domain}, l.Domains[:min(len(l.Domains), 2)]...) {
 		t.route(name, name)

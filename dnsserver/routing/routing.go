@@ -7,10 +7,10 @@ package routing
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
-	"syscall"
+
+	"consul.internal/internal/untrusted"
+	"consul.internal/model/dnszone"
 )
 
 // Root sends requests to the agent by creating files in a directory next to the data directory.
@@ -19,6 +19,10 @@ const (
 	requestSuffix = "-resolver"
 	// maxListing is the size limit of the listing, in bytes. It exceeds the largest listing that a Publisher writes.
 	maxListing = 8 << 20
+	// maxZones counts the cluster's zones, and those in the agent's file.
+	maxZones = 2 * dnszone.MaxZones
+	// maxListingValues allows eight JSON values for each zone, which needs five, and one for each name.
+	maxListingValues = 8*maxZones + maxNamed*MaxRoutes
 )
 
 // LinkRequest returns the file whose existence makes the agent publish its Listing.
@@ -53,20 +57,12 @@ type Zone struct {
 // ReadListing reads a file that the agent's user controls. It follows no symbolic link, and reads only a regular file of limited
 // size. Its errors never quote the content. Routes validates the names.
 func ReadListing(path string) (l Listing, _ error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0) // opening a pipe would block otherwise
-	if err != nil {
-		return l, err
-	}
-	defer f.Close()
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		return l, fmt.Errorf("%s is not a regular file", path)
-	}
-	text, err := io.ReadAll(io.LimitReader(f, maxListing+1))
+	text, err := untrusted.ReadFile(path, maxListing)
 	switch {
 	case err != nil:
 		return l, err
-	case len(text) > maxListing:
-		return l, fmt.Errorf("%s is larger than %d MiB", path, maxListing>>20)
+	case untrusted.JSONValues(text) > maxListingValues:
+		return l, fmt.Errorf("%s lists more zones and names than an agent can have", path)
 	case json.Unmarshal(text, &l) != nil:
 		return Listing{}, fmt.Errorf("%s does not contain a list of zones", path)
 	}

@@ -85,13 +85,15 @@ func TestReadListingDistrustsTheFile(t *testing.T) {
 	if err := errors.Join(
 		os.WriteFile(in("good"), []byte(`{"Domains":["consul"]}`), 0o600), os.Symlink("good", in("link")), syscall.Mkfifo(in("pipe"), 0o600),
 		os.WriteFile(in("large"), []byte("{}"+strings.Repeat(" ", maxListing)), 0o600), os.WriteFile(in("other"), []byte("secret"), 0o600),
+		os.WriteFile(in("zones"), []byte(`{"Zones":[`+strings.Repeat("{},", maxListingValues)+"{}]}"), 0o600),
+		os.WriteFile(in("names"), []byte(`{"Zones":[{"Names":[`+strings.Repeat(`"",`, maxListingValues)+`""]}]}`), 0o600),
 	); err != nil {
 		t.Fatal(err)
 	}
 	if l, err := ReadListing(in("good")); err != nil || len(l.Domains) != 1 {
 		t.Errorf("ReadListing(good) = %+v, %v, want one domain", l, err)
 	}
-	for _, name := range []string{"link", "pipe", "large", "other", "."} {
+	for _, name := range []string{"link", "pipe", "large", "other", "zones", "names", "."} {
 		if _, err := ReadListing(in(name)); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("ReadListing(%s) returned %v, want an error without the content", name, err)
 		}

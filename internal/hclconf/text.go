@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"consul.internal/internal/untrusted"
 )
 
 // Text converts the content of a hand-written file to UTF-8. It strips a byte order mark and decodes UTF-16, which PowerShell
@@ -66,6 +68,15 @@ func ReadToken(path string) (string, error) {
 // text around its blocks.
 func ReadPEM(path string) ([]byte, error) {
 	src, err := os.ReadFile(path)
+	return ToUTF8(src), err
+}
+
+// maxPEM is far above the bundle of all public certificate authorities.
+const maxPEM = 16 << 20
+
+// ReadAgentPEM is ReadPEM for a file that the agent's configuration names. Root's commands read it too, and the agent's user may own it.
+func ReadAgentPEM(path string) ([]byte, error) {
+	src, err := untrusted.ReadTarget(path, maxPEM)
 	return ToUTF8(src), err
 }
 

@@ -178,7 +178,7 @@ func isFile(path string) bool {
 }
 
 func readCertificates(file string) ([]*x509.Certificate, error) {
-	data, err := hclconf.ReadPEM(file)
+	data, err := hclconf.ReadAgentPEM(file)
 	if err != nil {
 		return nil, fault.InKey("ca_file", "ca_file: %w", err)
 	}
@@ -208,11 +208,11 @@ func certificate(part Part) (*tls.Certificate, error) {
 	case part.CertFile == "":
 		return nil, fault.InKey("key_file", "key_file %s has no certificate; set cert_file", part.KeyFile)
 	}
-	certPEM, err := hclconf.ReadPEM(part.CertFile)
+	certPEM, err := hclconf.ReadAgentPEM(part.CertFile)
 	if err != nil {
 		return nil, fault.InKey("cert_file", "cert_file: %w", err)
 	}
-	keyPEM, err := hclconf.ReadPEM(part.KeyFile)
+	keyPEM, err := hclconf.ReadAgentPEM(part.KeyFile)
 	if err != nil {
 		return nil, fault.InKey("key_file", "key_file: %w", err)
 	}

@@ -323,8 +323,8 @@ func (p *checker) unanswered(err error) {
 
 // ownsData reports whether the node ID in the data directory matches the responding agent's.
 func (p *checker) ownsData(self map[string]map[string]any) bool {
-	id, err := os.ReadFile(filepath.Join(p.Paths.DataDir, "node-id"))
-	return err == nil && self["Config"]["NodeID"] == strings.TrimSpace(string(id))
+	id, err := readLine(filepath.Join(p.Paths.DataDir, "node-id"))
+	return err == nil && self["Config"]["NodeID"] == id
 }
 
 // report prints the findings. The exit code is 1 if any finding is a fault.

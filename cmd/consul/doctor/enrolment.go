@@ -52,7 +52,7 @@ func (p *checker) dropRevoked(names []string) {
 // readIdentity completes the settings as the agent does when it starts.
 func (p *checker) readIdentity(dir string) {
 	p.enrolled = true
-	id, err := identity.Load(dir)
+	id, err := identity.Inspect(dir)
 	if errors.Is(err, fs.ErrPermission) {
 		return
 	}

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 
 	"consul.internal/cmd/consul/announce"
 	"consul.internal/configs"
@@ -61,12 +60,12 @@ func (p *checker) addressUnit(shared []netip.Addr) {
 		return announce.Owns(i.Name) && slices.ContainsFunc(i.Addrs, func(a netip.Addr) bool { return slices.Contains(shared, a) })
 	})
 	const arguments = " ARGS in /etc/default/consul-address, and restart consul-address"
-	priority, _ := os.ReadFile(p.etc(announce.PriorityFile)) // Stat reports a missing file
+	priority, _ := readLine(p.etc(announce.PriorityFile)) // Stat reports a missing file
 	switch info, err := os.Stat(p.etc(announce.PriorityFile)); {
 	case err != nil:
 		p.advise(sharedCheck, "unless a load balancer checks this agent, run: systemctl enable --now consul-address",
 			"the unit consul-address has not run, so no routing daemon learns the state")
-	case p.now().Sub(info.ModTime()) > announce.Lifetime || strings.TrimSpace(string(priority)) == "0":
+	case p.now().Sub(info.ModTime()) > announce.Lifetime || priority == "0":
 		p.fault(sharedCheck, "read its log (journalctl -u consul-address), and check /etc/default/consul-address",
 			"the unit consul-address has stopped, or considers the agent to be down")
 	case routes && !vrrp && !offered:

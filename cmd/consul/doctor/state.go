@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"consul.internal/internal/tlsx"
+	"consul.internal/internal/untrusted"
 )
 
 const (
@@ -76,15 +77,24 @@ func (p *checker) pid() int {
 	if p.self == nil {
 		return 0
 	}
-	text, err := os.ReadFile(filepath.Join(p.Paths.DataDir, "raft", "lock"))
+	text, err := readLine(filepath.Join(p.Paths.DataDir, "raft", "lock"))
 	if err != nil {
-		text, err = os.ReadFile(p.Paths.PIDFile)
+		text, err = readLine(p.Paths.PIDFile)
 	}
 	if err != nil {
 		return 0
 	}
-	pid, _ := strconv.Atoi(strings.TrimSpace(string(text))) // 0 if the file is damaged
+	pid, _ := strconv.Atoi(text) // 0 if the file is damaged
 	return pid
+}
+
+// maxLine is the size limit of the agent's files that contain one ID or number.
+const maxLine = 4 << 10
+
+// readLine returns the trimmed content of such a file.
+func readLine(path string) (string, error) {
+	text, err := untrusted.ReadFile(path, maxLine)
+	return strings.TrimSpace(string(text)), err
 }
 
 // data checks the data directory.

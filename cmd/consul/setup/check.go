@@ -83,6 +83,9 @@ func (l *layout) validate(role string) error {
 
 // keysOf returns the keys that a file sets to a non-default value.
 func keysOf(path string) ([]string, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // the agent skips it, and a pipe would block
+		return nil, nil
+	}
 	defaults, _ := configs.Merge(nil) // only files can fail
 	file, err := configs.Merge([]string{path})
 	return defaults.Changed(file), err

@@ -156,7 +156,7 @@ func (r *initRun) checkTrusted(a *existingAgent, id *trust.Identity) error {
 	}
 	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
 	for _, file := range files {
-		text, _ := hclconf.ReadPEM(file) // the verification fails without the file
+		text, _ := hclconf.ReadAgentPEM(file) // the verification fails without the file
 		options.Roots.AppendCertsFromPEM(text)
 	}
 	chain, err := x509.ParseCertificates(slices.Concat(id.Chain...))

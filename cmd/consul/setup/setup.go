@@ -18,6 +18,8 @@ import (
 	"consul.internal/cmd/consul/resolver"
 	"consul.internal/configs"
 	"consul.internal/internal/durable"
+	"consul.internal/internal/hclconf"
+	"consul.internal/internal/untrusted"
 	"consul.internal/model/trust"
 )
 
@@ -59,7 +61,7 @@ func (s *setup) run(ctx context.Context, create func(context.Context) error, rep
 		return err
 	}
 	defer s.layout.close()
-	id, err := identity.Load(s.identityDir)
+	id, err := identity.Inspect(s.identityDir)
 	isNew := errors.Is(err, fs.ErrNotExist)
 	switch {
 	case isNew:
@@ -159,7 +161,7 @@ func saveProxy(path string) error {
 	if env.HTTPSProxy == "" {
 		return nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := untrusted.ReadTarget(path, hclconf.MaxInput)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

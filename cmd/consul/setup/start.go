@@ -57,7 +57,7 @@ func (s *setup) clearData(ctx context.Context) error {
 
 // start runs the agent with the saved files, and prints the next steps.
 func (s *setup) start(ctx context.Context) error {
-	id, err := identity.Load(s.identityDir)
+	id, err := identity.Inspect(s.identityDir)
 	if err != nil {
 		return err
 	}
