@@ -62,14 +62,17 @@ func TestRootFindsItsAgent(t *testing.T) {
 		{listeners: "127.0.0.1:8555 127.0.0.1:8501", want: "127.0.0.1:8555"},
 		{listeners: "10.0.0.1:8555 [::1]:8555", want: "[::1]:8555"},
 		{listeners: "0.0.0.0:8555", want: "127.0.0.1:8555"},
-		{listeners: "10.0.0.1:8555 /run/other.sock", want: local, wantToken: "management"},
+		{listeners: "10.0.0.1:8555 /run/other.sock", want: clientDefault},
+		{listeners: "10.0.0.1:8500", named: local, want: local},
+		{listeners: "0.0.0.0:8500", want: local, wantToken: "management"},
 		{listeners: "127.0.0.1:8555", named: "localhost:8555", want: "127.0.0.1:8555"},
 		{listeners: "127.0.0.1:8555", named: "localhost:8556", want: "localhost:8556"},
 		{listeners: "127.0.0.1:8555", token: "given", want: clientDefault, wantToken: "given"},
 	} {
 		cfg := &api.Config{Address: cmp.Or(c.named, clientDefault), Token: c.token}
-		useOwnAgent(cfg, savedLocalSecret(t, strings.Fields(c.listeners)...), c.named != "")
-		if useSavedToken(cfg, saved); cfg.Address != c.want || cfg.Token != c.wantToken {
+		dir := savedLocalSecret(t, strings.Fields(c.listeners)...)
+		useOwnAgent(cfg, dir, c.named != "")
+		if useSavedToken(cfg, saved, dir); cfg.Address != c.want || cfg.Token != c.wantToken {
 			t.Errorf("%+v: the command sends %q to %s", c, cfg.Token, cfg.Address)
 		}
 	}

@@ -1,7 +1,9 @@
 package command
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"slices"
 	"strings"
@@ -24,15 +26,20 @@ const local, clientDefault = "127.0.0.1:8500", "localhost:8500"
 // renewSavedToken writes the machine's current read-only token to path, if that file contains an outdated token. It does nothing for users
 // other than root, because they can read neither file. If the renewal fails, the user sees the agent's refusal of the outdated token.
 func renewSavedToken(path, identityDir string) {
-	if id, err := identity.Load(identityDir); err == nil {
+	if id, err := identity.Inspect(identityDir); err == nil {
 		_ = identity.RenewTokenFile(path, id)
 	}
 }
 
 // useSavedToken gives cfg the token in path, unless the user has specified a token, or an agent other than this machine's.
-func useSavedToken(cfg *api.Config, path string) {
+// It withholds the token if the local secret in identityDir does not list the default address, because any user could listen there.
+func useSavedToken(cfg *api.Config, path, identityDir string) {
 	addr := strings.TrimPrefix(cfg.Address, "http://")
 	if cfg.Token != "" || cfg.TokenFile != "" || (addr != local && addr != clientDefault) {
+		return
+	}
+	secret, err := identity.LoadLocalSecret(identityDir)
+	if listed := err == nil && secret.IsFor(local); !listed && !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	// Reading fails for other users, and on machines that are not enrolled.

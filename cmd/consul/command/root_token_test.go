@@ -27,9 +27,21 @@ func TestSavedToken(t *testing.T) {
 		{Address: "127.0.0.1:18500"}:                    "",
 		{Address: "10.0.0.1:8500"}:                      "",
 	} {
-		if useSavedToken(cfg, path); cfg.Token != want || cfg.Address == "localhost:8500" {
+		if useSavedToken(cfg, path, t.TempDir()); cfg.Token != want || cfg.Address == "localhost:8500" {
 			t.Errorf("%s gets the token %q, want %q", cfg.Address, cfg.Token, want)
 		}
+	}
+}
+
+func TestSavedTokenIsWithheldBesideADamagedSecret(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "token")
+	if err := errors.Join(os.WriteFile(path, []byte("saved\n"), 0o600), os.WriteFile(filepath.Join(dir, identity.LocalSecretFile), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	cfg := &api.Config{Address: local}
+	if useSavedToken(cfg, path, dir); cfg.Token != "" {
+		t.Errorf("%s gets the token %q, want none", cfg.Address, cfg.Token)
 	}
 }
 
