@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"text/template"
+
+	"consul.internal/dnsserver"
 )
 
 // locator resolves the address keys of a configuration.
@@ -295,7 +297,8 @@ func (r *locator) addresses(p Ports) Addresses {
 
 	a.SerfLAN = r.serf("serf_lan", f.SerfLAN, a.Bind, p.SerfLAN)
 	a.SerfWAN = r.serf("serf_wan", f.SerfWAN, a.Bind, p.SerfWAN)
-	a.DNS = withPort53(withPort(r.orClient("addresses.dns", f.Addresses.DNS, a.Client, nil), p.DNS), value(f.DataDir))
+	a.DNS = withPort(r.orClient("addresses.dns", f.Addresses.DNS, a.Client, nil), p.DNS)
+	a.addMachinePort(value(f.DataDir))
 	a.DNSTLS = withPort(r.orClient("addresses.dns", f.Addresses.DNS, a.Client, nil), p.DNSTLS)
 	a.HTTP = withPort(r.orClient("addresses.http", f.Addresses.HTTP, a.Client, &a.HTTPSockets), p.HTTP)
 	if p.HTTP <= 0 {
@@ -507,6 +510,8 @@ type Addresses struct {
 
 	chosen  chosenAddrs
 	missing netip.Addr
+
+	machinePort dnsserver.MachinePort
 }
 
 // Ports holds the agent's port numbers. A port of -1 disables the listener.

@@ -22,6 +22,7 @@ import (
 func (r *resolver) dns(a *Addresses) dnsserver.Config {
 	d := r.f.DNS.Config
 	d.Addrs, d.TLSAddrs, d.Limits = texts(a.DNS), texts(a.DNSTLS), dnsserver.DefaultConfig().Limits
+	d.MachinePort = a.machinePort
 	d.Domain, d.AltDomain = dotted(value(r.f.Domain)), dotted(value(r.f.AltDomain))
 	d.Datacenter, d.TranslateWANAddrs = strings.ToLower(value(r.f.Datacenter)), value(r.f.TranslateWANAddrs)
 	d.Recursion.Limits, d.Recursion.Upstreams = dnsserver.DefaultConfig().Recursion.Limits, r.recursors()
@@ -46,17 +47,21 @@ func (r *resolver) dns(a *Addresses) dnsserver.Config {
 	return d
 }
 
-// withPort53 adds 127.0.0.1:53 to the DNS addresses if "consul resolver on" has asked for it. resolv.conf cannot name a port.
-func withPort53(addrs []netip.AddrPort, dataDir string) []netip.AddrPort {
-	want := netip.MustParseAddrPort("127.0.0.1:53")
-	covers := func(a netip.AddrPort) bool { return a == want || (a.Port() == want.Port() && a.Addr().IsUnspecified()) }
-	if len(addrs) == 0 || dataDir == "" || slices.ContainsFunc(addrs, covers) {
-		return addrs
+// addMachinePort adds 127.0.0.1:53 to the DNS addresses if "consul resolver on" has asked for it. resolv.conf cannot name a port.
+func (a *Addresses) addMachinePort(dataDir string) {
+	if len(a.DNS) == 0 || dataDir == "" {
+		return
 	}
 	if _, err := os.Stat(routing.PortRequest(dataDir)); err != nil {
-		return addrs
+		return
 	}
-	return append(addrs, want)
+	want := netip.MustParseAddrPort("127.0.0.1:53")
+	covers := func(a netip.AddrPort) bool { return a == want || (a.Port() == want.Port() && a.Addr().IsUnspecified()) }
+	if i := slices.IndexFunc(a.DNS, covers); i >= 0 {
+		a.machinePort = dnsserver.MachinePort{Addr: a.DNS[i]}
+		return
+	}
+	a.DNS, a.machinePort = append(a.DNS, want), dnsserver.MachinePort{Addr: want, Extra: true}
 }
 
 // validateDNS records the DNS server's configuration errors along with their file positions.

@@ -15,6 +15,9 @@ import (
 func (d *Daemon) CompareFiles(host configs.Host) condition.Configuration {
 	latest := d.latest.Load()
 	c := condition.Configuration{Unit: configs.UnitOf(latest.Paths.Config)}
+	if s := d.openedDNS.Load(); s != nil && s.MachinePortError() != nil {
+		c.PortError = s.MachinePortError().Error()
+	}
 	next, err := latest.Reread(host)
 	if err == nil {
 		err = checkStart(next)

@@ -26,10 +26,11 @@ import (
 // Config configures a Server. Package configs decodes dns_config into the tagged fields.
 // The fields that Config.fixed compares need a restart, and all others can be reloaded.
 type Config struct {
-	Addrs    []string // host:port, each served over UDP and TCP; port 0 selects a free one
-	TLSAddrs []string // host:port for DNS over TLS; optional
-	Limits   Limits
-	Transfer transfer.Config // zone transfers to secondaries; requires Deps.Transfer
+	Addrs       []string // host:port, each served over UDP and TCP; port 0 selects a free one
+	TLSAddrs    []string // host:port for DNS over TLS; optional
+	MachinePort MachinePort
+	Limits      Limits
+	Transfer    transfer.Config // zone transfers to secondaries; requires Deps.Transfer
 
 	SharedAddresses []string `hcl:"shared_addresses" reload:"no" doc:"addresses that several machines share; served even while this one lacks them"`
 	UDPSockets      int      `hcl:"udp_sockets" reload:"no" doc:"UDP sockets for each address; 0 means one for every two CPUs, up to 8, and one on loopback"`

@@ -76,7 +76,7 @@ func (c *responder) read(msgs [][]byte) {
 // length. It returns 0 and leaves msg unchanged if the slow path must answer, and a negative
 // number if no reply is to be sent.
 func (c *responder) answer(i int, msg []byte, from client) int {
-	if c.slots[i] < 0 {
+	if c.slots[i] < 0 || from.needsSlowPath(&c.queries[i]) {
 		return 0
 	}
 	q, e := &c.queries[i], c.probes[c.slots[i]].Entry

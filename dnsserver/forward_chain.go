@@ -173,6 +173,11 @@ func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype
 	c.last = x.s.recursor.Ask(ctx, q)
 	x.from.trace.add(x, &q, a.Via, &c.last)
 	m := c.last.Msg
+	if a.Shared && a.Via.Zone == "" && name.Kind == authdns.Reverse && lacksName(m, qtype) {
+		if own, ok := x.s.localOnly(x.live, name, qtype); ok {
+			return x.take(c, name, qtype, &own)
+		}
+	}
 	if m == nil {
 		c.fail(c.last.Err)
 		return ""
@@ -204,6 +209,11 @@ func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype
 	c.extra = slices.DeleteFunc(m.Extra, func(rr dns.RR) bool { return !x.goesTo(a.Via, rr.Header().Name, rr.Header().Rrtype) })
 	c.edited = c.edited || len(c.extra) < had
 	return ""
+}
+
+// lacksName reports whether the recursors have denied a reverse name or have failed. m is nil if they gave no reply.
+func lacksName(m *dns.Msg, qtype uint16) bool {
+	return m == nil || m.Rcode != dns.RcodeSuccess || (qtype == dns.TypePTR && len(m.Answer) == 0 && !m.Truncated)
 }
 
 // goesTo reports whether a query for name would be routed to the upstream servers in via.

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/fdstore"
 	"consul.internal/internal/tlsx"
+	"consul.internal/model/condition"
 	"go.uber.org/zap"
 )
 
@@ -34,6 +36,7 @@ func (l *listener) closeUDP() (err error) {
 }
 
 // Binding a port that is in use is attempted bindTries times if the system chose the port, or if systemd may not have closed it yet.
+// So is binding an extra MachinePort, which "consul status" opens for a moment to see whether it is free.
 const (
 	bindTries = 100
 	bindPause = 10 * time.Millisecond
@@ -47,30 +50,35 @@ type binder struct {
 	inherited bool // a socket has come from the store
 }
 
-// bindAll opens either all sockets or none, and reports whether queries may already be queued on them. The caller holds s.mu.
+// bindAll opens either all sockets or none, apart from those of an extra MachinePort. It reports whether queries may already be queued
+// on them. The caller holds s.mu.
 func (s *Server) bindAll(ctx context.Context, cfg *Config) (inherited bool, _ error) {
 	endpoints := cfg.endpoints(runtime.GOMAXPROCS(0))
-	var names []string
-	for _, e := range endpoints {
-		for i := range e.udp + 1 {
-			names = append(names, e.name(i))
-		}
-	}
+	names := socketNames(endpoints)
 	b := binder{store: s.deps.Sockets, log: s.deps.Logger, unpolled: len(names)-len(endpoints) < runtime.GOMAXPROCS(0)}
 	removed, err := b.store.Retain(names...)
 	b.warn(err)
 	var all []*listener
-	for _, e := range endpoints {
+	for i, e := range endpoints {
 		l, err := b.listen(ctx, e)
-		for try := 1; errors.Is(err, syscall.EADDRINUSE) && (removed || e.addr.Port() == 0) && try < bindTries; try++ {
+		mayBecomeFree := removed || e.addr.Port() == 0 || e.extra
+		for try := 1; errors.Is(err, syscall.EADDRINUSE) && mayBecomeFree && try < bindTries; try++ {
 			s.pause(bindPause)
 			l, err = b.listen(ctx, e)
+		}
+		if err != nil && e.extra {
+			b.giveUp(slices.Concat(endpoints[:i], endpoints[i+1:]), err)
+			s.machine.err = err
+			continue
 		}
 		if err != nil {
 			for _, l := range all {
 				_, _ = l.tcp.Close(), l.closeUDP() // the listen error takes precedence
 			}
 			return false, err
+		}
+		if e.machine {
+			s.machine.listener = *l
 		}
 		all = append(all, l)
 	}
@@ -85,6 +93,23 @@ func (s *Server) bindAll(ctx context.Context, cfg *Config) (inherited bool, _ er
 	return b.inherited, nil
 }
 
+func socketNames(endpoints []endpoint) (names []string) {
+	for _, e := range endpoints {
+		for i := range e.udp + 1 {
+			names = append(names, e.name(i))
+		}
+	}
+	return names
+}
+
+// giveUp reports that the extra MachinePort stays closed. It removes the sockets of that port from the store, where they would accept
+// queries that nobody answers.
+func (b *binder) giveUp(others []endpoint, cause error) {
+	b.log.Error("the agent runs without the port that resolv.conf names; "+condition.MachinePortRemedy, zap.Error(cause))
+	_, err := b.store.Retain(socketNames(others)...)
+	b.warn(err)
+}
+
 func (b *binder) warn(err error) {
 	if err != nil {
 		b.log.Warn("DNS queries may be refused during the next restart; check NotifyAccess in the unit", zap.Error(err))
@@ -96,16 +121,16 @@ func (b *binder) listen(ctx context.Context, e endpoint) (*listener, error) {
 		return e.options(false).Listen(ctx, "tcp"+e.family, e.addr.String())
 	})
 	if err != nil && e.udp == 0 {
-		return nil, bindError("TLS", e.addr.String(), err)
+		return nil, e.bindError("TLS", err)
 	} else if err != nil {
-		return nil, bindError("TCP", e.addr.String(), err)
+		return nil, e.bindError("TCP", err)
 	}
 	l := &listener{addr: tcp.Addr().(*net.TCPAddr).AddrPort(), tcp: tcp}
 	for i := range e.udp {
 		c, err := b.listenUDP(ctx, e, l.addr.Port(), i+1)
 		if err != nil {
 			_, _ = tcp.Close(), l.closeUDP() // the listen error takes precedence
-			return nil, bindError("UDP", e.addr.String(), err)
+			return nil, e.bindError("UDP", err)
 		}
 		l.udp = append(l.udp, c)
 	}
@@ -163,7 +188,10 @@ func storedOrNew[S io.Closer](b *binder, name string, fromFile func(*os.File) (S
 }
 
 // bindError annotates a bind error with its likely cause and a suggested fix.
-func bindError(transport, addr string, err error) error {
+func (e endpoint) bindError(transport string, err error) error {
+	if e.extra { // no key has asked for the port, so no key helps
+		return err
+	}
 	hint, kind := "", fault.Unavailable
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -173,5 +201,5 @@ func bindError(transport, addr string, err error) error {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		hint, kind = ": no interface of this machine has the address; see addresses.dns and client_addr", fault.Invalid
 	}
-	return fault.With(kind, fmt.Errorf("cannot serve DNS on %s over %s (ports.dns, addresses.dns): %w%s", addr, transport, err, hint))
+	return fault.With(kind, fmt.Errorf("cannot serve DNS on %s over %s (ports.dns, addresses.dns): %w%s", e.addr, transport, err, hint))
 }

@@ -23,6 +23,8 @@ type endpoint struct {
 	family string // see family
 	shared bool   // the machine may lack the address
 	udp    int    // the number of UDP sockets; 0 for DNS over TLS
+
+	machine, extra bool // see MachinePort
 }
 
 // name returns the name of a socket in the descriptor store. Socket 0 is the TCP socket.
@@ -66,6 +68,8 @@ func (c *Config) endpoints(cpus int) []endpoint {
 			byCPUs = 1
 		}
 		all[i].udp = cmp.Or(c.UDPSockets, byCPUs)
+		all[i].machine = e.addr == c.MachinePort.Addr
+		all[i].extra = all[i].machine && c.MachinePort.Extra
 	}
 	return append(all, c.withShared(c.TLSAddrs)...)
 }

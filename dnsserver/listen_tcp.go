@@ -91,6 +91,7 @@ func (s *Server) serveConn(c net.Conn) {
 	}
 	if a, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		t.from.addr, t.from.port = a.AddrPort().Addr().Unmap(), uint16(a.Port)
+		t.from.program = s.machine.hasTCP(c, t.from.addr)
 	}
 	r := bufio.NewReaderSize(c, maxTCPQuery+lengthLen)
 	buffer := make([]byte, maxTCPQuery)

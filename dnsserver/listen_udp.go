@@ -106,8 +106,9 @@ func (s *Server) answerUDP(w *udpQuery) {
 		}
 	}
 	out := s.bufs.Get().(*[]byte)
-	if resp := s.observe(s.respond, true, (*w.query)[:w.n], *out,
-		client{addr: w.from.Addr().Unmap(), port: w.from.Port(), onWait: onWait}); len(resp) > 0 {
+	from := client{addr: w.from.Addr().Unmap(), port: w.from.Port(), onWait: onWait}
+	from.program = s.machine.hasUDP(w.c, from.addr)
+	if resp := s.observe(s.respond, true, (*w.query)[:w.n], *out, from); len(resp) > 0 {
 		// A write error is ignored: the client retries.
 		_ = w.c.Write(resp, &w.local, w.from)
 	}

@@ -79,6 +79,7 @@ func (r *reader) answerFast() (done int) {
 	for i := range n {
 		at := r.From(i)
 		from := client{addr: at.Addr().Unmap(), port: at.Port()}
+		from.program = r.s.machine.hasUDP(r.sock, from.addr)
 		outputs := observer.Sample()
 		if outputs.Any() {
 			c.scratch = append(c.scratch[:0], queries[i]...)

@@ -204,6 +204,9 @@ func (s *Server) answer(req *request) (r *dns.Msg, stale bool) {
 	clientAddr := req.clientAddr()
 	req.live = req.live.with(req.live.zone.For(clientAddr))
 	name := req.live.zone.Parse(question.Name)
+	if req.from.program && name.Arpa {
+		req.live = req.live.with(req.live.zone.ForPrograms())
+	}
 	// The zone applies the shorter QueryTimeout to names in the local datacenter.
 	ctx := timeout.After(s.ctx, req.live.cfg.Limits.RemoteTimeout)
 	a := req.live.zone.AnswerTo(ctx, name, question.Qtype, clientAddr)

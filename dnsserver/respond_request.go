@@ -22,6 +22,8 @@ type client struct {
 	tcp      bool // over TCP; the address cannot be forged
 	// encrypted is set for TLS and HTTPS, where an eavesdropper sees only the reply's length.
 	encrypted bool
+	// program is set for a program of this machine that asks at the MachinePort.
+	program bool
 	// onWait, if non-nil, is called before the query blocks on the network.
 	onWait func()
 	trace  *stepTrace // collects the lookups for an explanation; optional

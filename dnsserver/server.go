@@ -103,6 +103,7 @@ type Server struct {
 	mu           sync.RWMutex
 	listeners    []*listener
 	tlsListeners []net.Listener // DNS-over-TLS listeners
+	machine      machinePort
 	conns        map[net.Conn]struct{}
 	closing      bool
 	lastRead     time.Time // time at which a closing server stops reading
@@ -179,7 +180,7 @@ func (s *Server) compile(cfg Config, networks []clientnet.Network) *live {
 	return &live{cfg: cfg, entry: entry, zone: authdns.New(opt, s.deps.Source, shuffle), packed: s.newPacked(&cfg, opt)}
 }
 
-// Open binds all addresses and serves them in the background. If any address cannot be bound,
+// Open binds all addresses and serves them in the background. If an address other than an extra MachinePort cannot be bound,
 // it closes the sockets opened so far and returns the error.
 func (s *Server) Open(ctx context.Context) error {
 	cfg := &s.live.Load().cfg
@@ -303,7 +304,7 @@ func (s *Server) Reload(cfg Config) error {
 	}
 	cfg.Addrs, cfg.TLSAddrs, cfg.Domain, cfg.AltDomain = old.Addrs, old.TLSAddrs, old.Domain, old.AltDomain
 	cfg.Datacenter, cfg.Limits, cfg.CookieSecret = old.Datacenter, old.Limits, old.CookieSecret
-	cfg.SharedAddresses, cfg.UDPSockets = old.SharedAddresses, old.UDPSockets
+	cfg.SharedAddresses, cfg.UDPSockets, cfg.MachinePort = old.SharedAddresses, old.UDPSockets, old.MachinePort
 	if err := checkRecursors(&cfg); err != nil {
 		return err
 	}

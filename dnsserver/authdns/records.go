@@ -75,6 +75,9 @@ func (q *query) find() (*zoneMatch, error) {
 		return nil, &ZoneError{Err: view.ErrNotReady}
 	}
 	listed, _, ok := q.z.closest(zones, name)
+	if !ok && q.z.forPrograms {
+		q.preferRecursors()
+	}
 	if !ok || (inDomain && (len(listed.Name) < len(q.z.primary.name) || q.z.isDatacenter(labels[len(labels)-1]))) {
 		return nil, nil
 	}
@@ -118,6 +121,9 @@ func (q *query) leave(zones *dnszone.List, name string) {
 		q.via = q.z.forwardersOf(zones, name)
 	}
 	q.shared, q.ownless = q.via != nil && q.name.Kind == Reverse, true
+	if q.via == nil && q.z.opt.Recursors && q.z.isForwarded(zones, name) { // to the recursors
+		q.preferRecursors()
+	}
 }
 
 func (z *Zone) isDatacenter(label string) bool {

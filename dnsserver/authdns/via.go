@@ -96,6 +96,28 @@ func (z *Zone) forwardersOf(zones *dnszone.List, name string) *Via {
 	return z.viaOf(listed, false)
 }
 
+// isForwarded reports whether a forwarded zone contains the canonical name.
+func (z *Zone) isForwarded(zones *dnszone.List, name string) bool {
+	_, stored := zones.ClosestForwarded(name)
+	_, inFile := z.forwarded.Closest(name)
+	return stored || inFile
+}
+
+// ForPrograms returns the zone for the programs of a machine whose resolv.conf names the agent. They get the recursors' name for an
+// address outside all zones, as they did before the agent was there.
+func (z *Zone) ForPrograms() *Zone {
+	other := *z
+	other.forPrograms = true
+	return &other
+}
+
+// preferRecursors sends the reverse name of an address to the recursors, and leaves the catalog as the fallback.
+func (q *query) preferRecursors() {
+	if q.name.Kind == Reverse && !q.localOnly {
+		q.via, q.shared = new(Via), true
+	}
+}
+
 // viaOf returns the servers of a forwarded zone, or nil if the zone is configured to use the recursors.
 func (z *Zone) viaOf(listed dnszone.ListEntry, inFile bool) *Via {
 	servers := listed.Forward.In(z.agentDatacenter)

@@ -60,6 +60,8 @@ type Zone struct {
 	agentDatacenter string
 	agentSource     Source
 
+	forPrograms bool // see ForPrograms
+
 	networks *clientnet.Table
 	agentKey uint64 // ClientKey's result for loopback and unknown clients
 }

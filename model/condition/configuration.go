@@ -8,6 +8,9 @@ import (
 // maxErrorText is how many characters of an error a condition quotes.
 const maxErrorText = 600
 
+// MachinePortRemedy says what to do when another program has the port that "consul resolver on" has asked for.
+const MachinePortRemedy = `stop the program that "sudo ss -lnp 'sport = :53'" shows and restart the agent, or run: sudo consul resolver off`
+
 // Configuration compares a running agent with its configuration files. It is the body of GET /v1/agent/configuration.
 type Configuration struct {
 	Unit        string   `json:",omitempty"` // the packaged systemd unit that reads the files
@@ -15,6 +18,7 @@ type Configuration struct {
 	StartError  string   `json:",omitempty"` // why the agent would not start with the present files
 	NeedReload  []string `json:",omitempty"` // changed keys and certificate files that a reload would apply
 	NeedRestart []string `json:",omitempty"` // changed keys that only a restart applies
+	PortError   string   `json:",omitempty"` // why the agent runs without the port that "consul resolver on" has asked for
 }
 
 // Conditions reports each difference between the agent and its files as a fault.
@@ -37,6 +41,9 @@ func (c *Configuration) Conditions() (l List) {
 	}
 	if len(c.NeedRestart) > 0 {
 		l.Add(Degraded, topic, restart, "the changes to %s take effect only at a restart", strings.Join(c.NeedRestart, ", "))
+	}
+	if c.PortError != "" {
+		l.Add(Degraded, topic, MachinePortRemedy, "the agent runs without the port that resolv.conf names: %s", oneLine(c.PortError))
 	}
 	return l
 }

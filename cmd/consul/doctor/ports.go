@@ -63,6 +63,8 @@ func (p *checker) ports(ctx context.Context) {
 			free++
 		case errors.Is(err, syscall.EADDRINUSE) && p.answers:
 			held++
+		case errors.Is(err, syscall.EADDRINUSE) && p.DNS.MachinePort.Extra && d.at == p.DNS.MachinePort.Addr:
+			p.fault("ports", condition.MachinePortRemedy, "%s (%s) is used by another program", where, d.name)
 		case errors.Is(err, syscall.EADDRINUSE):
 			p.fault("ports", "find the program with: ss -lnp 'sport = :"+strconv.Itoa(int(d.at.Port()))+
 				"' and stop it, or give the agent another port with "+d.key,
