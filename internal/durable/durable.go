@@ -4,8 +4,10 @@
 package durable
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -36,6 +38,25 @@ func MkdirAll(dir string) error {
 // file, renames it, and syncs the directory.
 func WriteFile(path string, data []byte) error {
 	return WriteFiles(map[string][]byte{path: data})
+}
+
+// SameOwner keeps the user or the group that a new file gets.
+const SameOwner = -1
+
+// WriteAs is WriteFile with a mode and an owner. It sets both on the open file, and so follows no link.
+func WriteAs(path string, content io.Reader, mode fs.FileMode, uid, gid int) error {
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".tmp-*")
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	if err = cmp.Or(err, f.Chown(uid, gid), f.Chmod(mode), f.Sync(), f.Close()); err == nil {
+		err = Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, Remove(f.Name()))
+	}
+	return nil
 }
 
 // parallel is how many files WriteFiles syncs concurrently. File systems batch concurrent

@@ -24,7 +24,8 @@ func LockDir(dir string) (*Lock, error) {
 		return nil, explain(dir, err)
 	}
 	path := filepath.Join(dir, lockFile)
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, FileMode)
+	// Root's commands lock the agent's directories too, and must not write behind a link of the agent's user.
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|syscall.O_NOFOLLOW, FileMode)
 	if err != nil {
 		return nil, explain(dir, err)
 	}

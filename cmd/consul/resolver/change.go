@@ -3,12 +3,14 @@ package resolver
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 
 	"consul.internal/dnsserver/routing"
 	"consul.internal/internal/durable"
@@ -37,7 +39,7 @@ func (m *Machine) change(ctx context.Context, want files, tellAgent bool) (forme
 	former = files{}
 	// Reverse order puts the requests in /var first, so that "consul resolver off" and "consul doctor" can detect an interrupted change.
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(want))) {
-		if m.read(name) == want[name] {
+		if m.has(name, want[name]) {
 			continue
 		}
 		text := m.read(name)
@@ -63,7 +65,8 @@ func (m *Machine) change(ctx context.Context, want files, tellAgent bool) (forme
 	}
 	var agentErr, resolvedErr error
 	if tellAgent && m.active(ctx, agentUnit) {
-		if changed(routing.PortRequest(dataDir)) {
+		// The agent runs without port 53 if another program had it at the start.
+		if port := routing.PortRequest(dataDir); changed(port) || (want[port] != "" && m.portFree()) {
 			m.say("Restarting the agent.")
 			agentErr = m.systemctl(ctx, "restart", agentUnit)
 		} else if changed(recursorsFile) || changed(enrolmentFile) {
@@ -103,44 +106,68 @@ func (m *Machine) switchLink(ctx context.Context, requestChanged bool) error {
 	return err
 }
 
-// write replaces or removes a file. An existing file is rewritten in place. It thus keeps its owner, its mode and its SELinux
-// label, and may be a bind mount.
-func (m *Machine) write(name, text string) error {
-	path, dir := m.path(name), m.path(filepath.Dir(name))
-	isRequest := filepath.Dir(name) == filepath.Dir(routing.LinkRequest(dataDir))
-	if text == "" {
-		err := durable.Remove(path)
-		if isRequest {
-			_ = os.Remove(dir) // fails while the other request is there
-		}
-		return err
+// has reports whether a file has the given content. An empty file or a link is not the same as no file.
+func (m *Machine) has(name, text string) bool {
+	if text != "" {
+		return m.read(name) == text
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		f, err = create(path)
-	}
-	if err != nil {
-		return err
-	}
-	if _, err = f.WriteString(text); err == nil {
-		err = f.Truncate(int64(len(text)))
-	}
-	return cmp.Or(err, f.Sync(), f.Close())
+	info, err := os.Lstat(m.path(name))
+	return err != nil || info.IsDir() // no command creates a directory there, and no program reads it
 }
 
-// create creates a file, and makes it and its directory world-readable regardless of root's umask.
-func create(path string) (*os.File, error) {
+// write replaces or removes a file. After an error, the file has its former content.
+func (m *Machine) write(name, text string) (err error) {
+	path := m.path(name)
+	switch {
+	case text == "":
+		err = durable.Remove(path)
+	case name == resolvConf && m.exists(name):
+		err = rewrite(path, text)
+	default:
+		err = replace(path, text)
+	}
+	if dir := filepath.Dir(name); dir == filepath.Dir(routing.LinkRequest(dataDir)) {
+		_ = os.Remove(m.path(dir)) // fails while a request is there
+	}
+	if err != nil {
+		return fmt.Errorf("could not change %s: %w", name, err)
+	}
+	return nil
+}
+
+// replace writes a file atomically. It replaces a link instead of following it, because the agent's user may own configDir.
+// A regular file keeps its owner and its mode. A new file and its directory are world-readable, regardless of root's umask.
+func replace(path, text string) error {
 	if dir := filepath.Dir(path); os.Mkdir(dir, 0o755) == nil {
 		if err := os.Chmod(dir, 0o755); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	mode, uid, gid := fs.FileMode(0o644), durable.SameOwner, durable.SameOwner
+	if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() {
+		owner := info.Sys().(*syscall.Stat_t)
+		mode, uid, gid = info.Mode().Perm(), int(owner.Uid), int(owner.Gid)
+	}
+	return durable.WriteAs(path, strings.NewReader(text), mode, uid, gid)
+}
+
+// rewrite changes resolv.conf in place, because that file has an SELinux label of its own, and may be a link or a bind mount.
+// It first appends empty lines up to the new size, so that a full disk stops it before any line has changed.
+func rewrite(path, text string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := f.Chmod(0o644); err != nil {
-		return nil, errors.Join(err, f.Close())
+	info, err := f.Stat()
+	if err != nil {
+		return cmp.Or(err, f.Close())
 	}
-	return f, nil
+	padded := text + strings.Repeat("\n", max(int(info.Size())-len(text), 0))
+	size := info.Size()
+	if _, err = f.WriteAt([]byte(strings.Repeat("\n", len(padded)-int(size))), size); err == nil {
+		if _, err = f.WriteAt([]byte(padded), 0); err == nil {
+			size = int64(len(text))
+		}
+	}
+	return cmp.Or(err, f.Truncate(size), f.Sync(), f.Close())
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"consul.internal/dnsserver/routing"
+	"consul.internal/model/condition"
 )
 
 const repeatOn = "sudo consul resolver on"
@@ -27,13 +28,14 @@ func (m *Machine) Check(ctx context.Context) (found []Finding) {
 		found = append(found, Finding{Fault: true, Text: fmt.Sprintf(format, args...), Remedy: remedy})
 	}
 	r, linked := m.readRequest(routing.LinkRequest(dataDir))
-	switch port, plain := m.readRequest(routing.PortRequest(dataDir)); {
+	port, plain := m.readRequest(routing.PortRequest(dataDir))
+	switch {
 	case !m.IsOn():
 		return m.checkLeftovers()
 	case !linked && !plain:
 		fault(repeatOn, "the record of the resolver's settings is damaged")
 		return found
-	case linked != m.usesResolved():
+	case linked != m.usesResolved(ctx):
 		fault(repeatOn, "the machine has changed to or from systemd-resolved since the resolver was turned on")
 	case linked && (!m.active(ctx, linkUnit) || m.systemctl(ctx, "is-enabled", "--quiet", linkUnit) != nil):
 		fault(repeatOn, "the unit %s is stopped or disabled, so the machine misses new zones, or all names after a reboot", linkUnit)
@@ -41,6 +43,8 @@ func (m *Machine) Check(ctx context.Context) (found []Finding) {
 		r = port
 		if err := m.refusePlain(); err != nil {
 			fault("correct that, or run: sudo consul resolver off", "%v", err)
+		} else if m.portIsTaken() {
+			fault(condition.MachinePortRemedy, "another program has %s, so the agent cannot answer this machine's programs there", agentOnPort53)
 		} else if !agentIsFirst(m.read(resolvConf)) {
 			fault(repeatOn, "the agent is no longer the first name server in %s", resolvConf)
 		}
@@ -55,7 +59,30 @@ func (m *Machine) Check(ctx context.Context) (found []Finding) {
 	if err := m.awaitZones(ctx); err != nil {
 		return nil
 	}
-	return slices.Concat(m.checkZones(ctx), m.checkRecursors(ctx), m.checkLeftovers())
+	return slices.Concat(m.checkZones(ctx), m.checkTCP(ctx), m.checkRecursors(ctx), m.checkBypass(), m.checkLeftovers())
+}
+
+// checkTCP detects that systemd-resolved may not connect to the agent. It is advice, because nearly all answers fit into UDP on loopback.
+func (m *Machine) checkTCP(ctx context.Context) []Finding {
+	r, linked := m.readRequest(routing.LinkRequest(dataDir))
+	if !linked || !m.lacksTCP(ctx, r.Domain) {
+		return nil
+	}
+	return []Finding{{
+		Text:   fmt.Sprintf("systemd-resolved cannot reach the agent at %s over TCP, so private names fail whenever it falls back to TCP", r.Server),
+		Remedy: fmt.Sprintf("check the firewall; with SELinux, run: sudo semanage port -a -t dns_port_t -p tcp %d", r.Server.Port()),
+	}}
+}
+
+// checkBypass detects that only the programs which use the NSS module of systemd-resolved reach the agent.
+func (m *Machine) checkBypass() []Finding {
+	if m.namesStub() || m.exists(routing.PortRequest(dataDir)) {
+		return nil
+	}
+	return []Finding{{
+		Text:   "programs that read " + resolvConf + " themselves, such as dig and nginx, do not ask the agent",
+		Remedy: "make that file a link to " + stubConf,
+	}}
 }
 
 // checkLeftovers finds the settings that Convert has left alone, or has not seen.

@@ -26,13 +26,14 @@ changes if a lookup fails. Repeat it after the machine has got other name server
 		"resolver off": newCommand("off", `Undoes "consul resolver on"`, (*Machine).Off,
 			`Removes all that "consul resolver on" has added. It also works while the agent is stopped.
 Removing the package runs this command.`),
-		"resolver convert": newCommand("convert", "Converts what the flag -resolver of an earlier release wrote", (*Machine).Convert,
+		"resolver convert": newCommand("convert", "Converts the resolver settings of an earlier release", (*Machine).Convert,
 			`An upgrade runs this command before it restarts the agent. It leaves files alone that were
 written or changed by hand. See docs/guides/upgrade.md.`),
 		"resolver follow": newCommand("follow", "Keeps systemd-resolved's routes up to date", (*Machine).follow,
 			`The unit consul-resolver runs this command. It creates the link consul-dns, and gives it the
-agent's domains and zones as routing domains. The link stays when the command ends, so that
-private names never go to another name server.`),
+agent's domains and zones as routing domains. When the agent starts, it makes systemd-resolved
+forget the agent's failures. The link stays when the command ends, so that private names never
+go to another name server.`),
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// This file converts what the flag -resolver of release 0.4.0 wrote. That flag made the agent the global server of
-// systemd-resolved, or moved it from port 8600 to port 53.
+// This file converts what earlier releases wrote. The flag -resolver of release 0.4.0 made the agent the global server of
+// systemd-resolved, or moved it from port 8600 to port 53. Release 0.5.0 gave a machine the link only if resolv.conf named 127.0.0.53.
 
 const (
 	dropIn        = "/etc/systemd/resolved.conf.d/consul.conf"
@@ -32,10 +32,13 @@ func dropInText(r request) string {
 	return fmt.Sprintf("[Resolve]\nDNS=\nDNS=%s\nDNSSEC=false\nDomains=~%s\n", r.Server, r.Domain)
 }
 
-// Convert turns the resolver on if the -resolver flag had turned it on. The agent may still run the former release, and is not notified.
+// Convert turns the resolver on if the -resolver flag had turned it on, and adds a missing link.
+// The agent may still run the former release, and is not notified.
 func (m *Machine) Convert(ctx context.Context) error {
 	hasLines := strings.Contains(m.read(resolvConf), ownLines)
-	if m.IsOn() || (!hasLines && !m.exists(dropIn)) {
+	byFlag := !m.IsOn() && (hasLines || m.exists(dropIn))
+	lacksLink := m.exists(routing.PortRequest(dataDir)) && !m.exists(routing.LinkRequest(dataDir)) && m.usesResolved(ctx)
+	if !byFlag && !lacksLink {
 		return nil
 	}
 	unlock, err := m.lock()
@@ -47,19 +50,22 @@ func (m *Machine) Convert(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r, ok := requestFor(s); ok && hasLines && !m.usesResolved() {
+	if r, ok := requestFor(s); ok && byFlag && hasLines && !m.namesStub() {
 		want := files{}
 		m.planPort(want, r, s)
 		m.planRecursors(want, recursorsIn(m.read(resolvConf)), s)
+		if m.usesResolved(ctx) && m.Refusal(ctx) == nil {
+			m.planLink(want, r)
+		}
 		_, err := m.change(ctx, want, false) // the agent keeps its socket on port 53
 		return err
 	}
-	if !m.flagWroteDropIn(ctx, s) {
+	if byFlag && !m.flagWroteDropIn(ctx, s) {
 		m.say(`%s was written or changed by hand, and stays. "consul doctor" has advice.`, dropIn)
 		return nil
 	}
 	if err := m.Refusal(ctx); err != nil {
-		return fmt.Errorf("%s stays, because %w", dropIn, err)
+		return fmt.Errorf("the link %s was not added, because %w", linkName, err)
 	}
 	want, err := m.plan(ctx, s)
 	if err != nil {
@@ -86,7 +92,7 @@ func (m *Machine) planPort(want files, r request, s *configs.Settings) {
 // names. The manual showed the same drop-in, so only the recursors tell the two apart.
 func (m *Machine) flagWroteDropIn(ctx context.Context, s *configs.Settings) bool {
 	r, ok := requestFor(s)
-	if !ok || !flagRecursors.MatchString(m.read(enrolmentFile)) || m.read(dropIn) != dropInText(r) || !m.usesResolved() {
+	if !ok || !flagRecursors.MatchString(m.read(enrolmentFile)) || m.read(dropIn) != dropInText(r) || !m.usesResolved(ctx) {
 		return false
 	}
 	if len(s.DNS.Recursion.Upstreams) == 0 {

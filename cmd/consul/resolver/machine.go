@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"os"
@@ -20,6 +22,8 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/dnsserver/routing"
+	"consul.internal/internal/hclconf"
+	"consul.internal/internal/untrusted"
 	"consul.internal/model/condition"
 )
 
@@ -42,6 +46,7 @@ type Machine struct {
 
 	say      func(format string, args ...any)
 	outside  func(ctx context.Context, servers []string) outcome
+	lacksTCP func(ctx context.Context, domain string) bool     // whether systemd-resolved reaches the agent only over UDP
 	unloaded func(ctx context.Context) condition.Configuration // how the running agent differs from its files
 	portFree func() bool                                       // whether the agent could listen on port 53
 }
@@ -56,7 +61,7 @@ func ThisMachine(app *command.App) *Machine {
 		}
 		return c
 	}
-	return &Machine{Root: "/", Run: run, say: app.Say, outside: askOutside, unloaded: unloaded, portFree: portFree}
+	return &Machine{Root: "/", Run: run, say: app.Say, outside: askOutside, lacksTCP: resolvedLacksTCP, unloaded: unloaded, portFree: portFree}
 }
 
 func run(ctx context.Context, program string, args ...string) (string, error) {
@@ -73,10 +78,11 @@ func run(ctx context.Context, program string, args ...string) (string, error) {
 	return string(out), err
 }
 
+// portFree reports false if a program has port 53. A user who may not listen there cannot tell.
 func portFree() bool {
 	udp, err := net.ListenPacket("udp", agentOnPort53)
 	if err != nil {
-		return false
+		return errors.Is(err, fs.ErrPermission)
 	}
 	defer udp.Close()
 	tcp, err := net.Listen("tcp", agentOnPort53)
@@ -85,9 +91,14 @@ func portFree() bool {
 
 func (m *Machine) path(name string) string { return filepath.Join(m.Root, name) }
 
-// read returns the content of a file, or "" if it cannot be read.
+// read returns the content of a file, or "" if it cannot be read. It follows no link in configDir, which the agent's user may own.
 func (m *Machine) read(name string) string {
-	text, _ := os.ReadFile(m.path(name))
+	var text []byte
+	if filepath.Dir(name) == configDir {
+		text, _ = untrusted.ReadFile(m.path(name), hclconf.MaxInput)
+	} else {
+		text, _ = os.ReadFile(m.path(name))
+	}
 	return string(text)
 }
 

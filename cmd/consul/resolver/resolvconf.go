@@ -2,6 +2,8 @@ package resolver
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -15,6 +17,7 @@ import (
 
 const (
 	resolvConf    = "/etc/resolv.conf"
+	nsswitchConf  = "/etc/nsswitch.conf"
 	loopback      = "127.0.0.1"
 	agentOnPort53 = loopback + ":53"
 	// maxNameservers is how many name servers the C library uses.
@@ -46,10 +49,41 @@ func Nameservers(text string) []string {
 
 func agentIsFirst(text string) bool { return slices.Index(Nameservers(text), loopback) == 0 }
 
-// usesResolved reports whether the machine's programs ask the stub of systemd-resolved.
-func (m *Machine) usesResolved() bool {
-	return slices.Contains(Nameservers(m.read(resolvConf)), stubAddr)
+// namesStub reports whether resolv.conf sends the machine's programs to systemd-resolved.
+func (m *Machine) namesStub() bool {
+	servers := Nameservers(m.read(resolvConf))
+	return slices.Contains(servers, stubAddr) || slices.Contains(servers, proxyStubAddr)
 }
+
+// usesResolved reports whether the machine's programs ask systemd-resolved, through its stub or its NSS module. Such a machine needs the
+// link: resolved would leave the agent in resolv.conf for the next server when the agent stops, and would not return.
+func (m *Machine) usesResolved(ctx context.Context) bool {
+	if m.namesStub() {
+		return true
+	}
+	for line := range strings.Lines(m.read(nsswitchConf)) {
+		line, _, _ = strings.Cut(line, "#")
+		if database, list, _ := strings.Cut(line, ":"); strings.TrimSpace(database) == "hosts" {
+			sources := strings.Fields(strings.NewReplacer("[", " ", "]", " ").Replace(list))
+			first := slices.IndexFunc(sources, func(s string) bool { return s == "resolve" || s == "dns" })
+			return first >= 0 && sources[first] == "resolve" && m.active(ctx, resolvedUnit)
+		}
+	}
+	return false
+}
+
+// refusePort returns the reason why programs that read resolv.conf cannot be sent to the agent's port 53, or nil.
+func (m *Machine) refusePort() error {
+	if err := m.refusePlain(); err != nil {
+		return err
+	}
+	if m.portIsTaken() {
+		return errors.New("another resolver on this machine has port 53: let it forward to the agent, as docs/guides/forwarding.md shows")
+	}
+	return nil
+}
+
+func (m *Machine) portIsTaken() bool { return !m.portFree() && !m.agentHasPort53() }
 
 // refusePlain returns the reason why the agent cannot be the first name server in resolv.conf, or nil.
 func (m *Machine) refusePlain() error {

@@ -16,7 +16,7 @@ import (
 // This file reads the state of systemd-resolved.
 
 const (
-	stubAddr = "127.0.0.53"
+	stubAddr, proxyStubAddr = "127.0.0.53", "127.0.0.54"
 	// stubConf lists the search domains of all links.
 	stubConf = "/run/systemd/resolve/stub-resolv.conf"
 	// global is the key of resolved's own settings in the result of Machine.setting. No link can have this name.

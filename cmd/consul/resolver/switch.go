@@ -25,14 +25,8 @@ const listingTimeout = 3 * time.Second
 
 // Refusal returns the reason why this machine's resolver cannot be turned on, or nil. It needs no agent, and changes nothing.
 func (m *Machine) Refusal(ctx context.Context) error {
-	if !m.usesResolved() {
-		if err := m.refusePlain(); err != nil {
-			return err
-		}
-		if !m.portFree() && !m.agentHasPort53() {
-			return errors.New("another resolver on this machine has port 53: let it forward to the agent, as docs/guides/forwarding.md shows")
-		}
-		return nil
+	if !m.usesResolved(ctx) {
+		return m.refusePort()
 	}
 	if m.resolvedBefore(ctx, 246, 0) {
 		return errors.New("systemd-resolved before version 246 cannot ask a server on port 8600: see docs/guides/forwarding.md")
@@ -93,10 +87,10 @@ func (m *Machine) On(ctx context.Context) error {
 		return err
 	}
 	m.say("This machine resolves the names under %s, and the cluster's zones.", domainOf(s))
-	for _, f := range append(m.checkZones(ctx), m.checkLeftovers()...) {
+	for _, f := range slices.Concat(m.checkZones(ctx), m.checkTCP(ctx), m.checkBypass(), m.checkLeftovers()) {
 		m.say("Warning: %s: %s.", f.Text, f.Remedy)
 	}
-	if servers := Nameservers(m.read(resolvConf)); len(servers) > maxNameservers && !m.usesResolved() {
+	if servers := Nameservers(m.read(resolvConf)); len(servers) > maxNameservers && m.exists(routing.PortRequest(dataDir)) {
 		m.say("Warning: programs use only %d name servers, so they do not ask %s while the agent is stopped.", maxNameservers, servers[maxNameservers])
 	}
 	return nil
@@ -192,7 +186,8 @@ func (m *Machine) plan(ctx context.Context, s *configs.Settings) (files, error) 
 	}
 	want, text := allOff(), m.read(resolvConf)
 	var servers []upstream.Address
-	if m.usesResolved() {
+	linked := m.usesResolved(ctx)
+	if linked {
 		var globals []string
 		if m.read(dropIn) == dropInText(r) {
 			want[dropIn], globals = "", m.configuredServers()
@@ -207,12 +202,17 @@ func (m *Machine) plan(ctx context.Context, s *configs.Settings) (files, error) 
 		}
 		servers = slices.DeleteFunc(resolved.usable, func(a upstream.Address) bool { return a.Addr == r.Server })
 		m.planLink(want, r)
-	} else {
+	}
+	// Beside the NSS module, programs such as dig and nginx still read resolv.conf.
+	switch {
+	case !linked, !m.namesStub() && m.refusePort() == nil:
 		servers = recursorsIn(text)
 		if !agentIsFirst(text) {
 			want[resolvConf] = ownLines + strings.ReplaceAll(text, ownLines, "")
 		}
 		m.planPort(want, r, s)
+	case strings.Contains(text, ownLines):
+		want[resolvConf] = withoutAgent(text, s)
 	}
 	m.planRecursors(want, servers, s)
 	return want, nil
@@ -243,7 +243,8 @@ func requestFor(s *configs.Settings) (_ request, ok bool) {
 		return request{}, false
 	}
 	at := s.Addresses.DNS[max(0, slices.IndexFunc(s.Addresses.DNS, func(a netip.AddrPort) bool {
-		return a.Addr().IsLoopback() || a.Addr().IsUnspecified()
+		isExtra := s.DNS.MachinePort.Extra && a == s.DNS.MachinePort.Addr // the agent may run without that port
+		return (a.Addr().IsLoopback() || a.Addr().IsUnspecified()) && !isExtra
 	}))]
 	if at.Addr().IsUnspecified() {
 		at = netip.AddrPortFrom(netip.MustParseAddr(loopback), at.Port())

@@ -59,12 +59,29 @@ func (m *Machine) lookUpOutside(ctx context.Context) (o outcomes) {
 	return o
 }
 
-// lookUpPrivate resolves a name of the agent as the machine's programs do. The name encodes its own address, so the agent needs
-// neither a server nor a token to answer it.
+// privateName returns a name that encodes its own address, so that the agent needs neither a server nor a token to answer it.
+func privateName(domain string) string { return "c0000201.addr." + domain }
+
+// resolvedLacksTCP reports whether systemd-resolved reaches the agent over UDP, but not over TCP.
+//
+// A connection of this process would prove nothing, because SELinux has rules for each program. resolved passes a query with the flags DO
+// and CD on as it is, and sends it over TCP if it exceeds 512 bytes. Versions that build their own query pass the test.
+func resolvedLacksTCP(ctx context.Context, domain string) bool {
+	answers := func(padding int) bool {
+		query := new(dns.Msg).SetQuestion(privateName(domain)+".", dns.TypeA).SetEdns0(dns.DefaultMsgSize, true)
+		query.CheckingDisabled = true
+		query.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_PADDING{Padding: make([]byte, padding)}}
+		reply, _, err := (&dns.Client{Timeout: lookupTimeout}).ExchangeContext(ctx, query, net.JoinHostPort(stubAddr, "53"))
+		return err == nil && len(reply.Answer) > 0
+	}
+	return !answers(dns.MinMsgSize) && answers(0)
+}
+
+// lookUpPrivate resolves a name of the agent as the machine's programs do.
 func (m *Machine) lookUpPrivate(ctx context.Context, domain string) error {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	name := "c0000201.addr." + domain
+	name := privateName(domain)
 	if out, _ := m.Run(ctx, "getent", "hosts", name+"."); !strings.HasPrefix(out, "192.0.2.1 ") {
 		return fmt.Errorf(`this machine's programs cannot resolve names under %s ("getent hosts %s" finds nothing), `+
 			`which may be due to the line "hosts" in /etc/nsswitch.conf, or to a fault in "journalctl -u consul -u consul-resolver"`, domain, name)

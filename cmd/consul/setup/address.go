@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"consul.internal/configs"
+	"consul.internal/internal/durable"
 )
 
 // checkBind returns an error unless -bind is missing or names one address of this machine.
@@ -119,7 +120,7 @@ func (s *setup) saveFirstAddress() error {
 		return err
 	}
 	name, text := configs.FirstChoice(s.bind, s.firstAddress)
-	return writeAs(filepath.Join(s.dataDir, name), bytes.NewReader(text), 0o600, s.uid, s.gid)
+	return durable.WriteAs(filepath.Join(s.dataDir, name), bytes.NewReader(text), 0o600, s.uid, s.gid)
 }
 
 // bindLike sets the address of a machine that has reached a server over c. A proxy on loopback reveals no useful address.

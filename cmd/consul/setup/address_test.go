@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"consul.internal/configs"
+	"consul.internal/internal/durable"
 )
 
 // nic returns an interface with addresses. The words "default" and "bridge" set its flags, and a trailing "~" marks a temporary address.
@@ -69,7 +70,7 @@ func TestSecondAddressKeepsTheTemplate(t *testing.T) {
 		i.Subnets = []netip.Prefix{netip.MustParsePrefix(second + "/16"), netip.MustParsePrefix(own + "/24")}
 		return []configs.Interface{i}
 	}
-	s := &setup{layout: &layout{dataDir: t.TempDir() + "/data", uid: sameOwner, gid: sameOwner}}
+	s := &setup{layout: &layout{dataDir: t.TempDir() + "/data", uid: durable.SameOwner, gid: durable.SameOwner}}
 	s.bindTo(eth0("10.0.0.2"), netip.MustParseAddr("10.0.0.2"), func(string) netip.Addr { return netip.MustParseAddr(second) })
 	if err := s.saveFirstAddress(); err != nil {
 		t.Fatal(err)

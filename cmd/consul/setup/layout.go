@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -28,8 +27,6 @@ const (
 	configName = "enrolment.hcl"
 	// formerPrefix is the name prefix of whatever was moved aside.
 	formerPrefix = "former-"
-	// sameOwner is the ID with which chown leaves the user or group as it is.
-	sameOwner = -1
 )
 
 // layout holds the locations of a machine's files.
@@ -54,7 +51,7 @@ func openLayout(dir string) (*layout, error) {
 	}
 	l := &layout{
 		configDir: dir + "/config", dataDir: dir + "/data", identityDir: dir + "/identity", tokenFile: dir + "/token",
-		progressFile: dir + "/enrolling", uid: sameOwner, gid: sameOwner, created: !exists(dir),
+		progressFile: dir + "/enrolling", uid: durable.SameOwner, gid: durable.SameOwner, created: !exists(dir),
 	}
 	if err := os.MkdirAll(dir, durable.DirMode); err != nil {
 		return nil, fmt.Errorf("%w: choose another -dir", err)
@@ -111,7 +108,7 @@ func (l *layout) save(config string, id *trust.Identity) error {
 	if err := durable.MkdirAll(l.configDir); err != nil {
 		return err
 	}
-	if err := writeAs(l.configFile(), strings.NewReader(config), 0o640, sameOwner, l.gid); err != nil {
+	if err := durable.WriteAs(l.configFile(), strings.NewReader(config), 0o640, durable.SameOwner, l.gid); err != nil {
 		return err
 	}
 	return l.saveIdentity(id)
@@ -122,7 +119,7 @@ func (l *layout) saveIdentity(id *trust.Identity) error {
 		return err
 	}
 	// Take the directory away from the agent's user meanwhile. That user could otherwise replace the file with a link before the chown.
-	if err := cmp.Or(os.Chown(l.identityDir, os.Geteuid(), sameOwner), os.Chmod(l.identityDir, durable.DirMode)); err != nil {
+	if err := cmp.Or(os.Chown(l.identityDir, os.Geteuid(), durable.SameOwner), os.Chmod(l.identityDir, durable.DirMode)); err != nil {
 		return err
 	}
 	err := identity.Save(l.identityDir, id)
@@ -130,22 +127,6 @@ func (l *layout) saveIdentity(id *trust.Identity) error {
 		err = os.Lchown(filepath.Join(l.identityDir, identity.File), l.uid, l.gid)
 	}
 	return cmp.Or(err, os.Chown(l.identityDir, l.uid, l.gid))
-}
-
-// writeAs is durable.WriteFile with a mode and an owner. It sets both on the open file, and so follows no link.
-func writeAs(path string, content io.Reader, mode fs.FileMode, uid, gid int) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".tmp-*")
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	if err = cmp.Or(err, f.Chown(uid, gid), f.Chmod(mode), f.Sync(), f.Close()); err == nil {
-		err = durable.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, durable.Remove(f.Name()))
-	}
-	return nil
 }
 
 func (l *layout) createData() error {

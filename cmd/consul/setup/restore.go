@@ -48,7 +48,7 @@ func (r *initRun) restore(ctx context.Context) error {
 		return err
 	}
 	copied := filepath.Join(r.dataDir, "restore.snap")
-	if err := writeAs(copied, archive, durable.FileMode, r.uid, r.gid); err != nil {
+	if err := durable.WriteAs(copied, archive, durable.FileMode, r.uid, r.gid); err != nil {
 		return err
 	}
 	if err := r.install(e, fmt.Sprintf("\n# Delete this key and its file once the server runs.\nrestore = %q\n", copied)); err != nil {
