@@ -22,12 +22,30 @@ fi
 for dir in /var/lib/consul /var/lib/consul-snapshots /var/lib/consul-identity; do
 	[ -d "$dir" ] || install -d -m 0700 -o consul -g consul "$dir"
 done
-for file in /etc/consul.d /etc/consul.d/*.hcl /etc/consul.d/*.json; do
-	if [ -e "$file" ] && [ "$(stat -L -c %U:%G "$file")" = root:root ]; then
-		chgrp consul "$file"
-		[ -n "$upgrade" ] || chmod g+rX "$file"
-	fi
-done
+
+# share FILE lets the agent read a file that belongs to root:root.
+share='[ "$(stat -L -c %U:%G "$1")" = root:root ] || exit 0; chgrp consul "$1"; [ -n "$upgrade" ] || chmod g+rX "$1"'
+# share_exactly PATH is share for a path that the agent's user may be able to replace, even while this script runs. It opens the
+# file, checks that no link has led elsewhere, and changes the open file. The timeout ends the wait for a pipe.
+share_exactly() {
+	[ ! -f "$1" ] || timeout 5 sh -ec 'exec 3<"$1"; open=/proc/self/fd/3
+		[ "$(readlink $open)" = "$1" ] && [ -f $open ] && [ "$(stat -L -c %h $open)" = 1 ] || exit 0
+		set -- $open; '"$share" - "$1" || echo "the agent may be unable to read $1: check its owner and mode" >&2
+}
+export upgrade
+if config=$(realpath -e /etc/consul.d); then
+	sh -ec "$share" - "$config"
+	only_root=$(find "$config" -maxdepth 0 -user root ! -perm /022)
+	for file in "$config"/*.hcl "$config"/*.json; do
+		if [ -z "$only_root" ]; then
+			share_exactly "$file"
+		elif [ -L "$file" ]; then # root has made this link, but maybe not the ones behind it
+			share_exactly "$(cd "$config" && realpath -ms -- "$(readlink "$file")")"
+		elif [ -e "$file" ]; then
+			sh -ec "$share" - "$file"
+		fi
+	done
+fi
 
 # restart UNIT restarts a running agent. Release 0.1.0 ignores the unit's restart signal,
 # so that systemd would kill it after a minute. Its binary lacks the signal's log line.
