@@ -4,5 +4,6 @@
 // upstream name server (unbound) and the DHCP server (dnsmasq). No link leaves the site.
 //
 // kinds_test.go has the kinds of client, and life_test.go has the steps that each kind goes through.
+// resolver_test.go and programs_test.go have the cases that only one kind needs.
 // unattended_test.go runs the playbook and the cloud-init file of the manual, on sites with more machines.
 package machines

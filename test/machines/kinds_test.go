@@ -57,8 +57,8 @@ func kinds() []kind {
 			setUp: networkd("IPv6AcceptRA=yes", "IPv6PrivacyExtensions=yes") + resolved()},
 
 		// Fedora and Ubuntu's desktop ask resolved through its NSS module.
-		{name: "network-manager", setUp: networkManager("dns=systemd-resolved") + resolved() +
-			"sed -i 's/^hosts:.*/hosts: files resolve [!UNAVAIL=return] dns/' /etc/nsswitch.conf\n"},
+		{name: "network-manager", setUp: networkManager("dns=systemd-resolved") + resolved() + nssResolve},
+		{name: "nss-resolve", setUp: static + resolved() + nssResolve + "rm /etc/resolv.conf\n" + resolvConf(n)},
 
 		// These programs write resolv.conf themselves.
 		{name: "foreign-network-manager", setUp: networkManager("dns=default", "rc-manager=file", "systemd-resolved=false"), refused: true},
@@ -76,6 +76,8 @@ func kinds() []kind {
 }
 
 // The following functions return parts of a kind's setUp.
+
+const nssResolve = "sed -i 's/^hosts:.*/hosts: files resolve [!UNAVAIL=return] dns/' /etc/nsswitch.conf\n"
 
 func resolvConf(n network, more ...string) string {
 	return file("/etc/resolv.conf", append([]string{"nameserver " + n.address(routerHost)}, more...)...)

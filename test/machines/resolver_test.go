@@ -14,6 +14,11 @@ func runResolverCases(t *testing.T) {
 	for name, run := range map[string]func(*testing.T){
 		"case-zones":             routeZones,
 		"case-changed-recursors": keepChangedRecursors,
+		"case-early-lookups":     lookUpEarly,
+		"case-nss-resolve":       askResolvedByNSS,
+		"case-port-53-taken":     losePort53,
+		"case-reverse-names":     keepReverseNames,
+		"case-agents-links":      ignoreAgentsLinks,
 		"case-undo-plain":        func(t *testing.T) { undoAndRepeat(t, "plain") },
 		"case-undo-resolved":     func(t *testing.T) { undoAndRepeat(t, "resolved") },
 	} {
