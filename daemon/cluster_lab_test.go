@@ -1,6 +1,7 @@
 package daemon_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -31,7 +32,8 @@ type cluster struct {
 	net    *memnet.Net
 	dir    string
 	began  time.Time
-	core   zapcore.Core // optional; nil disables the log file
+	core   zapcore.Core // writes to log, and with -cluster.log to that file
+	log    bytes.Buffer // what all agents have logged since the test began; printed if the test fails
 	nodes  map[string]*labNode
 	order  []string // keys of nodes, in order of definition
 	hosts  int
@@ -68,17 +70,18 @@ func newCluster(t *testing.T) *cluster {
 	}
 	c.net.SetDefault(c.rule)
 	t.Cleanup(c.close)
+	enc := zap.NewDevelopmentEncoderConfig()
+	enc.EncodeTime = func(at time.Time, out zapcore.PrimitiveArrayEncoder) {
+		out.AppendString(fmt.Sprintf("%9.3f", at.Sub(c.began).Seconds()))
+	}
+	enc.EncodeCaller = nil
+	c.core = zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.Lock(zapcore.AddSync(&c.log)), zap.InfoLevel)
 	if *clusterLog != "" {
 		f, err := os.OpenFile(*clusterLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 		if err != nil {
 			t.Fatal(err)
 		}
-		enc := zap.NewDevelopmentEncoderConfig()
-		enc.EncodeTime = func(at time.Time, out zapcore.PrimitiveArrayEncoder) {
-			out.AppendString(fmt.Sprintf("%9.3f", at.Sub(c.began).Seconds()))
-		}
-		enc.EncodeCaller = nil
-		c.core = zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.AddSync(f), zap.DebugLevel)
+		c.core = zapcore.NewTee(c.core, zapcore.NewCore(zapcore.NewConsoleEncoder(enc), zapcore.AddSync(f), zap.DebugLevel))
 		fmt.Fprintf(f, "==== %s\n", t.Name())
 	}
 	return c
@@ -175,11 +178,8 @@ func (c *cluster) start(n *labNode) error {
 
 func (c *cluster) open(n *labNode, settings *configs.Settings, opts daemon.Options) error {
 	core, logs := observer.New(zap.InfoLevel)
-	if c.core != nil {
-		core = zapcore.NewTee(core, c.core)
-	}
 	n.logs = logs
-	opts.Logger, opts.Clock = zap.New(core).Named(n.key), n.power.Clock
+	opts.Logger, opts.Clock = zap.New(zapcore.NewTee(core, c.core)).Named(n.key), n.power.Clock
 	d, err := daemon.New(settings, opts)
 	if err != nil {
 		return err
@@ -266,6 +266,9 @@ func (c *cluster) close() {
 	time.Sleep(time.Minute) // until the timers end that libraries leave behind
 	c.net.Close()
 	time.Sleep(time.Minute)
+	if c.t.Failed() {
+		c.t.Logf("the agents logged this (-args -cluster.log=FILE adds the debug level):\n%s", c.log.Bytes())
+	}
 }
 
 // running returns the running agents, or only the servers, in order of definition.

@@ -140,7 +140,7 @@ func (s *script) play(text string) string {
 func (s *script) say(line string) []string {
 	began := time.Now()
 	out, err := s.run(strings.Fields(line))
-	if s.c.core != nil || testing.Verbose() {
+	if *clusterLog != "" || testing.Verbose() {
 		s.c.t.Logf("%8.2f s +%.2f: %s => %s %v", began.Sub(s.c.began).Seconds(), time.Since(began).Seconds(), line, strings.Join(out, " | "), err)
 	}
 	if err != nil {
