@@ -162,26 +162,16 @@ func autopilotServer(s *autopilot.ServerState) rpc.AutopilotServer {
 	}
 }
 
-// autopilotRaft wraps raft for autopilot, so that its futures return when the store closes. raft
-// never completes futures that are still queued at shutdown (see await), which would block
-// autopilot, and therefore Close, forever.
+// autopilotRaft wraps raft for autopilot, so that its changes of membership exclude all others, and return when the store closes.
+// raft never completes futures that are still queued at shutdown (see await), which would block autopilot, and therefore Close,
+// forever.
 type autopilotRaft struct {
 	*node
 	s *Store
 }
 
-type autopilotFuture struct {
-	raft.IndexFuture
-	r autopilotRaft
-}
-
-// Error waits for the future to complete, or for raft to stop.
-func (f autopilotFuture) Error() error {
-	return f.r.s.await(context.Background(), f.r.node, f.IndexFuture)
-}
-
-func (r autopilotRaft) AddNonvoter(id raft.ServerID, addr raft.ServerAddress, prev uint64, wait time.Duration) raft.IndexFuture {
-	return autopilotFuture{r.Raft.AddNonvoter(id, addr, prev, wait), r}
+func (r autopilotRaft) AddNonvoter(id raft.ServerID, addr raft.ServerAddress, _ uint64, _ time.Duration) raft.IndexFuture {
+	return outcome{r.s.Members().AddServer(r.s.ctx, string(id), string(addr), false)}
 }
 
 // AddVoter promotes a server that is still a member. Autopilot acts on state that is up to a second old. raft's own AddVoter could
@@ -197,8 +187,14 @@ func (o outcome) Error() error { return o.err }
 
 func (outcome) Index() uint64 { return 0 }
 
-func (r autopilotRaft) DemoteVoter(id raft.ServerID, prev uint64, wait time.Duration) raft.IndexFuture {
-	return autopilotFuture{r.Raft.DemoteVoter(id, prev, wait), r}
+func (r autopilotRaft) DemoteVoter(id raft.ServerID, _ uint64, _ time.Duration) raft.IndexFuture {
+	m := r.s.Members()
+	n, _, end, err := m.beginChange(r.s.ctx)
+	if err != nil {
+		return outcome{err}
+	}
+	defer end()
+	return outcome{m.awaitChange(r.s.ctx, n, n.DemoteVoter(id, 0, 0))}
 }
 
 func (r autopilotRaft) RemoveServer(id raft.ServerID, _ uint64, _ time.Duration) raft.IndexFuture {

@@ -16,8 +16,7 @@ import (
 // Servers and Stats work on every server.
 type Members struct{ s *Store }
 
-// Servers returns the servers of the raft cluster, and the index of the log entry that last
-// changed them.
+// Servers returns the servers of the raft cluster. index is what raft reports for its configuration, which is always 0.
 func (m Members) Servers(ctx context.Context) (index uint64, servers []raft.Server, err error) {
 	n, err := m.s.running()
 	if err != nil {
@@ -70,10 +69,11 @@ func (d Deps) isNonVoter(id string) bool {
 // non-voter when it has caught up: at once while autopilot has just started, otherwise after
 // the stabilization time.
 func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) error {
-	n, servers, err := m.requireLeader(ctx)
+	n, servers, end, err := m.beginChange(ctx)
 	if err != nil {
 		return err
 	}
+	defer end()
 	if !slices.ContainsFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == id }) {
 		if err := m.checkForeign(ctx, id); err != nil {
 			return err
@@ -136,10 +136,11 @@ func (m Members) isGone(id string) bool {
 // RemoveForeign removes a non-voter that belongs to another cluster. Voters are left for an
 // operator to handle, because they did belong to this cluster when they were promoted.
 func (m Members) RemoveForeign(ctx context.Context, id string) error {
-	n, servers, err := m.requireLeader(ctx)
+	n, servers, end, err := m.beginChange(ctx)
 	if err != nil {
 		return err
 	}
+	defer end()
 	for _, sv := range servers {
 		if string(sv.ID) == id && sv.Suffrage != raft.Voter {
 			return m.awaitChange(ctx, n, n.RemoveServer(sv.ID, 0, 0))
@@ -150,10 +151,11 @@ func (m Members) RemoveForeign(ctx context.Context, id string) error {
 
 // PromoteServer promotes the server with the given ID to a voter.
 func (m Members) PromoteServer(ctx context.Context, id string) error {
-	n, servers, err := m.requireLeader(ctx)
+	n, servers, end, err := m.beginChange(ctx)
 	if err != nil {
 		return err
 	}
+	defer end()
 	for _, sv := range servers {
 		if string(sv.ID) == id {
 			return m.awaitChange(ctx, n, n.AddVoter(sv.ID, sv.Address, 0, 0))
@@ -207,6 +209,25 @@ func (m Members) requireLeader(ctx context.Context) (*node, []raft.Server, error
 	}
 	_, servers, err := m.Servers(ctx)
 	return n, servers, err
+}
+
+// beginChange waits until no other change of membership is in progress, and then acts like requireLeader. Unless it returns an
+// error, the caller must call end.
+//
+// raft can make a change conditional on the index of its configuration, but never reveals that index. Without the exclusion, a
+// promotion could read a server as a member, and add it again just after its removal.
+func (m Members) beginChange(ctx context.Context) (n *node, servers []raft.Server, end func(), err error) {
+	select {
+	case m.s.changing <- struct{}{}:
+	case <-ctx.Done():
+		return nil, nil, nil, fault.Newf(fault.Unavailable,
+			"the raft servers were not changed, because another change takes too long; try again")
+	}
+	end = func() { <-m.s.changing }
+	if n, servers, err = m.requireLeader(ctx); err != nil {
+		end()
+	}
+	return n, servers, end, err
 }
 
 func (m Members) awaitChange(ctx context.Context, n *node, f raft.Future) error {

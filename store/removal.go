@@ -19,16 +19,11 @@ import (
 // A leader never removes itself. If no follower got that entry, this server would have the longest log and no right to be elected, and
 // a voter that needs its vote could never win. It transfers leadership instead, and returns fault.NotLeader so that the call is retried.
 func (m Members) RemoveServer(ctx context.Context, id string) error {
-	select {
-	case m.s.removing <- struct{}{}:
-		defer func() { <-m.s.removing }()
-	case <-ctx.Done():
-		return fault.Newf(fault.Unavailable, "server %s was not removed, because another removal takes too long; try again", id)
-	}
-	n, servers, err := m.requireLeader(ctx)
+	n, servers, end, err := m.beginChange(ctx)
 	if err != nil {
 		return err
 	}
+	defer end()
 	if voters, _ := m.successors(servers, ""); id == m.s.cfg.NodeID && len(voters) > 0 { // raft refuses to remove the last voter
 		if err := m.TransferLeadership(ctx, ""); err != nil {
 			return fmt.Errorf("server %s is the leader, and is removed only after another has taken over: %w", id, err)

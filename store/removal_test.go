@@ -140,3 +140,22 @@ func TestRemovalWithoutMajority(t *testing.T) {
 		}
 	})
 }
+
+// TestPromotionWaitsForRemoval promotes a server while its removal waits for the other voters' heartbeats.
+func TestPromotionWaitsForRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := grown(t, "b", "c")
+		l.stop("c") // the removal of b now waits for c
+		var removal sync.WaitGroup
+		removal.Go(func() {
+			if err := l.depart("b"); err != nil {
+				t.Errorf("RemoveServer(b) = %v", err)
+			}
+		})
+		time.Sleep(100 * time.Millisecond)
+		if err := l.get("a").Members().PromoteServer(t.Context(), "b"); !errors.Is(err, fault.NotFound) {
+			t.Errorf("PromoteServer(b) during its removal = %v, want NotFound", err)
+		}
+		removal.Wait()
+	})
+}

@@ -182,10 +182,11 @@ func (d *disk) wipe() error {
 // DemoteDamaged handles a damaged server's request to become a non-voter. It runs on the leader and
 // demotes only one voter at a time, because the cluster cannot spare a second.
 func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
-	n, servers, err := m.requireLeader(ctx)
+	n, servers, end, err := m.beginChange(ctx)
 	if err != nil {
 		return nil, err
 	}
+	defer end()
 	refuse := func(format string, args ...any) (*rpc.RaftDemoteReply, error) {
 		return &rpc.RaftDemoteReply{Reason: fmt.Sprintf(format, args...)}, nil
 	}

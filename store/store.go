@@ -71,7 +71,7 @@ type Store struct {
 	gate        *disklog.Gate
 	saving      chan struct{} // held from taking a snapshot until it is open
 	restoring   chan struct{} // held during a restore
-	removing    chan struct{} // held while a server is removed, so that each removal sees the result of the previous one
+	changing    chan struct{} // held during a change of membership; see Members.beginChange
 	writes      sync.RWMutex  // write-locked by restoreOwnState to reject writes
 	emptied     chan struct{} // signals that raft has deleted its whole log
 
@@ -150,7 +150,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 		cfg: cfg, deps: deps, logger: deps.Logger, state: state.New(deps.Feed),
 		nonCommands: &disklog.NonCommands{}, failed: make(chan error, 1), stopped: make(chan struct{}), gate: disklog.NewGate(deps.Logger),
 		saving: make(chan struct{}, 1), restoring: make(chan struct{}, 1), emptied: make(chan struct{}, 1),
-		removing: make(chan struct{}, 1),
+		changing: make(chan struct{}, 1),
 	}
 	s.state.KeepHistory(history.New(time.Now))
 	s.revising = semaphore.NewWeighted(allWriters)
