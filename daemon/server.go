@@ -251,6 +251,10 @@ func (p peers) Stats(ctx context.Context, id string) (*rpc.RaftStatsReply, error
 	return rpc.Call(ctx, p.d.router.To(id), rpc.RaftStats, &rpc.RaftStatsRequest{})
 }
 
+func (p peers) History(ctx context.Context, id string, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
+	return rpc.Call(ctx, p.d.router.To(id), rpc.RaftHistory, in)
+}
+
 func (p peers) Sum(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
 	return rpc.Call(ctx, p.d.router.To(id), rpc.RaftSum, in)
 }

@@ -13,7 +13,7 @@ import (
 func Permit(requireServer func(net.Conn) error) func(c net.Conn, operation string) error {
 	return func(c net.Conn, operation string) error {
 		switch operation {
-		case rpc.RaftLeave.Name, rpc.RaftDemote.Name, rpc.PoolPing.Name, rpc.PoolConnected.Name:
+		case rpc.RaftLeave.Name, rpc.RaftDemote.Name, rpc.RaftHistory.Name, rpc.PoolPing.Name, rpc.PoolConnected.Name:
 		default:
 			return nil
 		}

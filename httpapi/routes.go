@@ -99,6 +99,7 @@ func (s *Server) routes() []edge.Route {
 		edge.On("/v1/operator/keyring", opr.keyring, http.MethodGet, http.MethodPost, http.MethodPut, http.MethodDelete),
 		edge.Put("/v1/operator/raft/compare", opr.raftCompare),
 		edge.Get("/v1/operator/raft/configuration", opr.raftConfiguration),
+		edge.Get("/v1/operator/raft/forks", opr.raftForks),
 		edge.On("/v1/operator/raft/peer", opr.raftPeer, http.MethodDelete),
 		edge.On("/v1/operator/raft/transfer-leader", opr.raftTransferLeader, http.MethodPost),
 		edge.Get("/v1/operator/usage", opr.usage),

@@ -75,6 +75,8 @@ func All() Contract {
 		RaftStats.Operation(),
 		RaftDemote.Operation(),
 		RaftLeave.Operation(),
+		RaftHistory.Operation(),
+		RaftForks.Operation(),
 		RaftSum.Operation(),
 		RaftCompare.Operation(),
 		RaftConfiguration.Operation(),

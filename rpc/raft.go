@@ -4,6 +4,9 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
+	"consul.internal/model/dnszone"
+	"consul.internal/model/lineage"
 )
 
 // Server-to-server operations and raft cluster management.
@@ -17,6 +20,11 @@ var (
 	RaftDemote = Method[RaftDemoteRequest, RaftDemoteReply]{Name: "Raft.Demote", Idempotent: true}
 	// RaftLeave asks the leader to remove the calling server from the cluster.
 	RaftLeave = Method[RaftPeerRequest, Empty]{Name: "Raft.Leave", Idempotent: true}
+
+	// RaftHistory asks a server which history of the data it holds.
+	RaftHistory = Method[RaftHistoryRequest, RaftHistoryReply]{Name: "Raft.History", Idempotent: true}
+	// RaftForks makes any server collect what the servers have to report about second histories.
+	RaftForks = Method[RaftConfigurationRequest, RaftForksReply]{Name: "Operator.RaftForks", Idempotent: true}
 
 	// RaftSum asks a server for the checksum of its state at a checkpoint.
 	RaftSum = Method[RaftSumRequest, RaftSumReply]{Name: "Raft.Sum", Idempotent: true}
@@ -109,6 +117,38 @@ type RaftDemoteReply struct {
 	Granted bool
 	Reason  string // why the request was refused; shown to operators
 }
+
+// RaftHistoryRequest carries the caller's own history, so that one call lets both servers notice a fork.
+type RaftHistoryRequest struct {
+	Target
+	ClusterID string
+	Lineage   lineage.Lineage
+	// Dropped is set while the caller's reply would contain a DroppedHistory.
+	Dropped bool `cbor:",omitempty"`
+}
+
+// RaftHistoryReply describes a server's history. Server.Collides refers to the last entry of the caller.
+type RaftHistoryReply struct {
+	ClusterID string
+	Server    lineage.Server
+	Epoch     uint64
+	Dropped   *DroppedHistory `cbor:",omitempty"` // nil unless the cluster has yet to exceed a history that this server has dropped
+	Report    lineage.Report
+}
+
+// DroppedHistory says how far a dropped history had come. Agents and name servers may have seen these numbers.
+type DroppedHistory struct {
+	Epoch, Index uint64
+	Serials      []dnszone.Mark
+}
+
+// RaftForksReply lists the servers that have something to report.
+type RaftForksReply struct {
+	Servers condition.Each[lineage.Report]
+}
+
+// Conditions returns the faults that the servers report.
+func (r RaftForksReply) Conditions() condition.List { return r.Servers.Conditions() }
 
 // RaftSumRequest asks for the checksum of a server's state at a checkpoint.
 type RaftSumRequest struct {

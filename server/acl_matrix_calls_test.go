@@ -539,6 +539,12 @@ func operatorCalls() map[string]call {
 		"Operator.RaftConfiguration": plain(rpc.RaftConfiguration, func(_ *matrix, s string) *rpc.RaftConfigurationRequest {
 			return &rpc.RaftConfigurationRequest{ReadOptions: servertest.Asking(s)}
 		}),
+		"Operator.RaftForks": plain(rpc.RaftForks, func(_ *matrix, s string) *rpc.RaftConfigurationRequest {
+			return &rpc.RaftConfigurationRequest{ReadOptions: servertest.Asking(s)}
+		}),
+		"Raft.History": plain(rpc.RaftHistory, func(_ *matrix, s string) *rpc.RaftHistoryRequest {
+			return &rpc.RaftHistoryRequest{Target: servertest.By(s)}
+		}),
 		"Operator.RaftRemovePeer":     plain(rpc.RaftRemovePeer, nobody),
 		"Operator.RaftTransferLeader": plain(rpc.RaftTransferLeader, nobody),
 		"Operator.RaftCompare": plain(rpc.RaftCompare,

@@ -33,6 +33,19 @@ func (s *Server) raftDemote(ctx context.Context, in *rpc.RaftDemoteRequest) (*rp
 	return s.Store.Members().DemoteDamaged(ctx, in)
 }
 
+// raftHistory tells another server which history of the data this one holds.
+func (s *Server) raftHistory(_ context.Context, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
+	return s.Store.Forks().Answer(in), nil
+}
+
+// raftForks collects the servers' reports on second histories. It needs no leader, because two histories may both lack one.
+func (s *Server) raftForks(ctx context.Context, in *rpc.RaftConfigurationRequest) (*rpc.RaftForksReply, error) {
+	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
+		return nil, err
+	}
+	return &rpc.RaftForksReply{Servers: s.Store.Forks().Reports(ctx)}, nil
+}
+
 // raftSum returns the checksum of this server's state at a checkpoint.
 func (s *Server) raftSum(ctx context.Context, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {
 	return s.Store.Comparer().Answer(ctx, in)

@@ -114,6 +114,8 @@ func (s *Server) registerHandlers() {
 	backend.Handle(s.Backend, rpc.RaftStats, s.raftStats)
 	backend.Handle(s.Backend, rpc.RaftDemote, s.raftDemote)
 	backend.Handle(s.Backend, rpc.RaftLeave, s.raftLeave)
+	backend.Handle(s.Backend, rpc.RaftHistory, s.raftHistory)
+	backend.Handle(s.Backend, rpc.RaftForks, s.raftForks)
 	backend.Handle(s.Backend, rpc.RaftSum, s.raftSum)
 	backend.Handle(s.Backend, rpc.RaftCompare, s.raftCompare)
 	backend.Handle(s.Backend, rpc.RaftConfiguration, s.raftConfiguration)

@@ -24,6 +24,7 @@ import (
 type Peers interface {
 	Pledge(ctx context.Context, id string, in *rpc.PledgeRequest) (*rpc.PledgeReply, error)
 	Stats(ctx context.Context, id string) (*rpc.RaftStatsReply, error)
+	History(ctx context.Context, id string, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error)
 	Sum(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error)
 }
 
@@ -205,7 +206,7 @@ func (f *Bootstrapper) handleVote(call raft.RPC, hand func(raft.RPC)) {
 			return
 		}
 		defer f.release()
-		if n.LastIndex() == 0 && !f.promise.mayVote(candidate) {
+		if n.LastIndex() == 0 && !f.promise.mayVote(candidate) && !f.s.forks.mayVote(call.Command) {
 			call.Respond(nil, fmt.Errorf(
 				"refused to vote for server %s: this server's raft log is empty, "+
 					"and it has not agreed to bootstrap a cluster with that one", candidate))

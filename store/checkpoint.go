@@ -42,7 +42,7 @@ func (s *Store) refetchState(index uint64) error {
 	if err == nil {
 		on := s.node.Load().deps
 		on.hideUntil = index
-		err = s.bootstrapper.reset(s.ctx, on)
+		err = s.bootstrapper.reset(s.ctx, on, nil)
 	}
 	if err != nil {
 		err = fmt.Errorf("this server's state differs from that of the others, and could not be replaced: %w", err)

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
 	"consul.internal/model/changefeed"
 	"consul.internal/rpc"
@@ -33,6 +34,8 @@ type lab struct {
 	feed func(id string, b changefeed.Batch)       // of each server, nil: nobody is fed
 	wrap func(*raft.InmemTransport) raft.Transport // of each server, nil: as it is
 	stay bool                                      // servers keep their addresses when they restart
+	// former is the ID of a server that does not answer questions about its history, like release 0.5.0.
+	former string
 
 	rand *rand.Rand // safe for concurrent use
 
@@ -152,8 +155,10 @@ func (l *lab) tryStart(id string) (*Store, error) {
 		Address: func(id raft.ServerID) (string, bool) {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			o := l.nodes[string(id)]
-			return o.addr, o != nil
+			if o := l.nodes[string(id)]; o != nil {
+				return o.addr, true
+			}
+			return "", false
 		},
 		Demote: func(ctx context.Context, in *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) {
 			if s := l.leader(); s != nil {
@@ -275,6 +280,17 @@ func (l labPeers) Stats(_ context.Context, id string) (*rpc.RaftStatsReply, erro
 		return s.Members().Stats()
 	}
 	return nil, errLost
+}
+
+func (l labPeers) History(_ context.Context, id string, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
+	s := l.reach(id)
+	switch {
+	case s == nil:
+		return nil, errLost
+	case id == l.former:
+		return nil, fault.Newf(fault.NotFound, "unknown operation")
+	}
+	return s.Forks().Answer(in), nil
 }
 
 func (l labPeers) Sum(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {

@@ -76,6 +76,7 @@ func (d *disk) open(ctx context.Context) (r replayResult, err error) {
 	if err != nil {
 		return r, err
 	}
+	r.lineage = d.joinLineage(r.lineage, r.resumeAt.snap)
 	return r, nil
 }
 

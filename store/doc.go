@@ -19,6 +19,8 @@
 //	pledge      the promise this server made to other servers during the bootstrap
 //	members     the cluster's servers, needed when the log is corrupt
 //	mark        the highest acknowledged index (disklog.Mark)
+//	lineage     a summary of the compacted log (lineage.go)
+//	dropped     exists while this server recovers from giving way to another history (dropped.go)
 //	wal/        the log segments (hashicorp/raft-wal) and their meta file
 //	snapshots/  one file per snapshot
 //	peers.json  written by Recovery or an operator to replace the server list; used once
@@ -35,6 +37,9 @@
 // election.go). After a long downtime, which <data_dir>/server_metadata.json tells, a server stays out
 // of elections while other servers may have replaced it (see downtime.go). A leader whose transfer of
 // leadership does not end restarts its raft (see restart.go).
+//
+// A server whose disk was put back can write a second history. The servers keep the two apart, and one side saves its state and
+// gives way (see forks.go and docs/internals/old-disks.md).
 //
 // The package does not authorize writes or implement the server's leader tasks; it runs those tasks
 // with a context that is cancelled when leadership is lost. It opens no ports, and uses the

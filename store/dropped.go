@@ -1,40 +1,197 @@
 package store
 
-import "go.uber.org/zap"
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
 
-// Raft never replaces a committed entry, with one exception: servers that were excluded by a recovery
-// (peers.json) may come back, commit writes among themselves, and then rejoin the recovered cluster.
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
 
-// warnDropped logs that the leader has overwritten entries that this server had committed.
-func (s *Store) warnDropped(first, last uint64) {
-	if s.node.Load() == nil {
-		return // raft is not running: a recovery is rereading its own snapshot
-	}
-	s.logger.Warn("this server drops committed log entries that its leader does not have: "+
-		"the cluster was split by a recovery. Writes that only this side has acknowledged are lost; repeat them",
-		zap.Uint64("first", first), zap.Uint64("last", last))
+	"consul.internal/internal/durable"
+	"consul.internal/internal/logx"
+	"consul.internal/internal/notify"
+	"consul.internal/internal/sleep"
+	"consul.internal/internal/snapfile"
+	"consul.internal/model/lineage"
+	"consul.internal/rpc"
+	"consul.internal/store/disklog"
+	"consul.internal/store/state"
+)
+
+const (
+	droppedFile  = "dropped"
+	droppedMagic = "consul-dropped 1"
+	// savedPrefix and savedSuffix enclose the time in the name of a saved history, in the data directory.
+	savedPrefix, savedSuffix = "dropped-history-", ".snap"
+	// saveRetry is the pause between attempts to save a history.
+	saveRetry = 5 * time.Second
+)
+
+// droppedRecord is what a server keeps from the moment that it gives way, until the cluster has exceeded the dropped history.
+type droppedRecord struct {
+	History rpc.DroppedHistory
+	// Newest is the end of the newest log of the history that stays.
+	Newest lineage.Mark
 }
 
-// onRewound is called when an installed snapshot undoes applied entries. That is usually harmless, because the leader sends those
-// entries again. They are lost only after a peers.json recovery, which is recognizable because it skips recoveryTerms terms.
-func (s *Store) onRewound(first, last uint64) {
-	n := s.node.Load()
-	if n == nil {
-		return
+// loadDropped reads the record of a server that was stopped after it had given way.
+func (f *Forks) loadDropped() {
+	var d droppedRecord
+	path := filepath.Join(f.s.disk.dir, droppedFile)
+	switch err := disklog.ReadSealed(path, droppedMagic, &d); {
+	case err == nil:
+		f.dropped.Store(&d)
+		notify.Signal(f.wake)
+	case !errors.Is(err, fs.ErrNotExist):
+		f.s.logger.Warn("could not read the record of a dropped history; if answers stay stale, save a snapshot and restore it",
+			zap.String("file", path), zap.Error(err))
 	}
-	entry, snap := n.ends() // raft has not yet noted the new snapshot
-	// Require only half the gap, because this side of the split may have held elections too.
-	if n.CurrentTerm() > max(entry.term, snap.term)+recoveryTerms/2 {
-		s.warnDropped(first, last)
-		return
-	}
-	s.logger.Info("the leader's snapshot is older than this server's state; this server fetches the later entries again",
-		zap.Uint64("first", first), zap.Uint64("last", last))
 }
 
-// onTruncated is called when raft deletes committed entries from the log. Their effects remain in the
-// state, so the server discards its state and refetches it.
-func (s *Store) onTruncated(first, last uint64) {
-	s.warnDropped(first, last)
-	s.comparer.Discard(first)
+// mayVote reports whether this server may vote for a candidate although its log is empty. The history that stays may need that vote.
+// It loses no write, because the candidate has all that its holders had.
+func (f *Forks) mayVote(request any) bool {
+	var candidate lineage.Mark
+	switch in := request.(type) {
+	case *raft.RequestPreVoteRequest:
+		candidate = lineage.Mark{Index: in.LastLogIndex, Term: in.LastLogTerm}
+	case *raft.RequestVoteRequest:
+		candidate = lineage.Mark{Index: in.LastLogIndex, Term: in.LastLogTerm}
+	}
+	d := f.dropped.Load()
+	return d != nil && candidate.Compare(d.Newest) >= 0
+}
+
+// giveWay saves this server's state, deletes its raft data, and lets the leader of the winning history fill its log. epoch is the
+// epoch of that history.
+func (f *Forks) giveWay(n *node, v lineage.Verdict, epoch uint64) {
+	s := f.s
+	on := n.deps
+	on.hideUntil = max(v.Winner.Lineage.Committed, 1)
+	err := s.bootstrapper.reset(s.ctx, on, func(old *node) error {
+		if err := f.rescue(old, v.Winner.Lineage.Tip, epoch); err != nil {
+			return err
+		}
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		clear(f.refused)
+		f.allies, f.gaveWay = v.Allies, time.Now()
+		f.doomed.Store(false)
+		return nil
+	})
+	if err != nil && s.ctx.Err() == nil {
+		s.fail(fmt.Errorf("could not drop this server's history for that of the other servers; start the server again: %w", err))
+	}
+}
+
+// rescue saves the state of the stopped raft n, and the record of it. It keeps trying until the store closes.
+func (f *Forks) rescue(n *node, newest lineage.Mark, epoch uint64) error {
+	s := f.s
+	// The last entries may have been acknowledged, although this server does not know that they are committed.
+	s.state.HoldFeed()
+	for index := s.fsm.Applied() + 1; index <= n.LastIndex(); index++ {
+		var e raft.Log
+		if n.logs.GetLog(index, &e) == nil { // a snapshot covers the entries that the log lacks
+			s.fsm.Apply(&e)
+		}
+	}
+	d := &droppedRecord{Newest: newest, History: rpc.DroppedHistory{
+		Epoch: max(epoch, s.state.Cluster().Epoch), Index: n.LastIndex(), Serials: s.state.ZoneMarks(),
+	}}
+	path := ""
+	for warning := new(logx.Throttle); s.disk != nil; {
+		var err error
+		if path == "" {
+			path, err = s.saveHistory(lastTerm(n))
+		}
+		if err == nil {
+			err = disklog.WriteSealed(filepath.Join(s.disk.dir, droppedFile), droppedMagic, d)
+		}
+		if err == nil {
+			break
+		}
+		if warning.Allow(demoteWarnInterval) {
+			s.logger.Error("could not save this server's history, which it must drop for that of the other servers. It takes no part "+
+				"in the cluster until that works; free space or repair the disk", zap.String("directory", s.cfg.DataDir), zap.Error(err))
+		}
+		if !sleep.For(s.ctx, saveRetry) {
+			return s.ctx.Err()
+		}
+	}
+	f.dropped.Store(d)
+	s.logger.Warn("this server drops committed log entries, because the other servers hold the history that stays. It has saved its "+
+		"state; repeat the writes that only this side has acknowledged, and then move the file away", zap.String("file", path))
+	return nil
+}
+
+// saveHistory writes the state to a new snapshot in the data directory, and returns its path. Raft must not be running.
+func (s *Store) saveHistory(term uint64) (path string, err error) {
+	index, now := s.Index(), time.Now()
+	image, size, err := s.encodeState(s.state, index)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = image.Close() }() // temporary; errors do not matter
+	out, err := os.CreateTemp(s.disk.dir, ".dropped.tmp-*")
+	if err != nil {
+		return "", err
+	}
+	meta := snapfile.Meta{ID: fmt.Sprintf("%d-%d-%d", term, index, now.UnixMilli()), Index: index, Term: term, Size: size}
+	path = filepath.Join(s.cfg.DataDir, savedPrefix+now.UTC().Format("20060102T150405.000Z")+savedSuffix)
+	if err = errors.Join(snapfile.Write(out, meta, image), out.Sync(), out.Close()); err == nil {
+		err = durable.Rename(out.Name(), path)
+	}
+	if err != nil {
+		return "", errors.Join(err, os.Remove(out.Name()))
+	}
+	return path, nil
+}
+
+// savedHistories returns the paths of the snapshots that saveHistory has written, and that the operator has not moved away.
+func (f *Forks) savedHistories() (paths []string) {
+	if f.s.cfg.DataDir == "" {
+		return nil
+	}
+	entries, _ := os.ReadDir(f.s.cfg.DataDir) // other parts of the server report a directory that cannot be read
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), savedPrefix) && strings.HasSuffix(e.Name(), savedSuffix) {
+			paths = append(paths, filepath.Join(f.s.cfg.DataDir, e.Name()))
+		}
+	}
+	return paths
+}
+
+// exceedDropped makes the cluster's epoch, index and serials exceed those of the histories that servers have dropped. Agents,
+// secondary datacenters and name servers may have seen those, and would keep their data. It reports whether this server's own
+// dropped history is still ahead.
+func (f *Forks) exceedDropped(n *node, answers map[string]*rpc.RaftHistoryReply) (waiting bool) {
+	s := f.s
+	isAhead := func(d *rpc.DroppedHistory) bool {
+		return d != nil && (d.Epoch >= s.state.Cluster().Epoch || d.Index >= s.Index())
+	}
+	for _, r := range answers {
+		if term, _ := s.leadership.established(); term == 0 || f.doomed.Load() || !isAhead(r.Dropped) {
+			continue
+		}
+		s.logger.Info("a server has dropped another history of the data; this leader restores its own state, so that agents and "+
+			"other datacenters forget that history", zap.String("id", r.Server.ID))
+		lost := &state.PendingRestore{Epoch: r.Dropped.Epoch, Index: r.Dropped.Index, Serials: r.Dropped.Serials}
+		if err := s.restoreAbove(n, lost); err != nil {
+			s.logger.Warn("could not restore the own state; retrying", zap.Error(err))
+		}
+	}
+	d := f.dropped.Load()
+	if d == nil {
+		return false
+	}
+	if isAhead(&d.History) || (s.disk != nil && durable.Remove(filepath.Join(s.disk.dir, droppedFile)) != nil) {
+		return true
+	}
+	f.dropped.Store(nil)
+	return false
 }

@@ -81,6 +81,23 @@ func (s *Store) undoRestore(ctx context.Context, n *node) error {
 	return nil
 }
 
+// restoreAbove restores this leader's own state with an epoch, an index and serials above those in lost.
+func (s *Store) restoreAbove(n *node, lost *state.PendingRestore) error {
+	ctx, cancel := context.WithTimeout(s.ctx, restoreTimeout)
+	defer cancel()
+	select {
+	case s.restoring <- struct{}{}:
+		defer func() { <-s.restoring }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	err := s.restoreOwnState(ctx, n, lost)
+	if err != nil {
+		s.withdrawRestore(ctx)
+	}
+	return err
+}
+
 func (s *Store) restoreOwnState(ctx context.Context, n *node, lost *state.PendingRestore) error {
 	s.writes.Lock() // block writes: any made after the state is copied would be acknowledged and then lost
 	defer s.writes.Unlock()
@@ -96,5 +113,10 @@ func (s *Store) restoreOwnState(ctx context.Context, n *node, lost *state.Pendin
 	if _, err := s.fsm.ReadImage(bufio.NewReaderSize(image, restoreBuffer), own); err != nil {
 		return err
 	}
+	c := own.Cluster()
+	c.Epoch = max(c.Epoch, lost.Epoch) // replaceState goes one higher
+	tx := own.Begin(s.Index())
+	tx.ReplaceCluster(c)
+	tx.Commit()
 	return s.replaceState(ctx, own, lost.Index+restoreGap, lost.Serials)
 }

@@ -430,7 +430,10 @@ func (r *rounds) run(s *Store) {
 // majority, which proves that no other server has committed an entry in the meantime. Both steps must
 // happen in the same term, with this server as established leader, or the commit index may be stale.
 func (s *Store) confirmLeadership() error {
-	n := s.node.Load()
+	n, err := s.running()
+	if err != nil {
+		return err
+	}
 	term, _ := s.leadership.established()
 	committed, began := n.CommitIndex(), s.deps.Clock.Now()
 	if term == 0 || term != n.CurrentTerm() || n.stopping.Load() {
@@ -459,7 +462,7 @@ func (s *Store) confirmLeadership() error {
 // earlier messages, which a paused leader finds in its socket buffers on resuming.
 func (s *Store) awaitMajority(term uint64, since time.Time) bool {
 	const recheck = 20 * time.Millisecond // polls for loss of leadership, which takes at most leaseTimeout
-	for n := s.node.Load(); n.State() == raft.Leader && n.CurrentTerm() == term && !s.gate.IsShut(); {
+	for n := s.node.Load(); n != nil && n.State() == raft.Leader && n.CurrentTerm() == term && !s.gate.IsShut(); {
 		if f := n.GetConfiguration(); f.Error() == nil && s.lease.confirmed(f.Configuration().Servers, term, since) {
 			return true
 		}

@@ -102,7 +102,7 @@ func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) err
 	return m.awaitChange(ctx, n, n.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0))
 }
 
-// checkForeign returns an error if a new server belongs to another cluster. It asks the server
+// checkForeign returns an error if a new server belongs to another cluster, or holds another history of this one. It asks the server
 // directly, because gossip may be out of date. An unresponsive server is rejected too: it would
 // count towards the quorum without replicating anything.
 func (m Members) checkForeign(ctx context.Context, id string) error {
@@ -119,7 +119,7 @@ func (m Members) checkForeign(ctx context.Context, id string) error {
 		return fault.Newf(fault.Conflict,
 			"server %s was not added to this cluster, because it belongs to cluster %s: give it an empty data directory", id, r.ClusterID)
 	}
-	return nil
+	return m.s.forks.checkNewServer(ctx, id)
 }
 
 // isForeign reports whether cluster is the ID of another cluster.

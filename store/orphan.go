@@ -37,7 +37,7 @@ func (f *Bootstrapper) watchOrphan(ctx context.Context, n *node, on raftDeps) {
 		if other := f.competingCluster(ctx, n); other != "" {
 			f.s.logger.Warn("the other servers have bootstrapped another cluster while this server was cut off; "+
 				"it discards its own empty one and joins them", zap.String("cluster", other))
-			if err := f.reset(ctx, on); err != nil && ctx.Err() == nil {
+			if err := f.reset(ctx, on, nil); err != nil && ctx.Err() == nil {
 				f.s.fail(fmt.Errorf("could not discard the cluster that this server has bootstrapped alone: %w", err))
 			}
 			return
@@ -94,17 +94,24 @@ func majorityElsewhere(p rpc.Pledge, replies map[string]rpc.PledgeReply) string 
 	return other
 }
 
-// reset stops raft, deletes its data and starts it again over the same transport.
-func (f *Bootstrapper) reset(ctx context.Context, on raftDeps) error {
+// reset stops raft, deletes its data and starts it again over the same transport. If rescue is not nil, it runs between the stop
+// and the deletion, and its error prevents the deletion.
+func (f *Bootstrapper) reset(ctx context.Context, on raftDeps, rescue func(*node) error) error {
 	if err := f.acquire(ctx); err != nil {
 		return err
 	}
 	defer f.release()
 	s := f.s
-	if err := s.node.Load().retire(); err != nil {
+	old := s.node.Load()
+	if err := old.retire(); err != nil {
 		return err
 	}
 	s.node.Store(nil)
+	if rescue != nil {
+		if err := rescue(old); err != nil {
+			return err
+		}
+	}
 	d := newGuard(s)
 	on.transport = d
 	if err := f.startEmpty(on); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/lineage"
 	"consul.internal/store/disklog"
 )
 
@@ -76,6 +77,15 @@ func (d *disk) recoverPeers(f raftDeps, known replayResult) (replayResult, error
 	}
 	d.logger.Warn("found peers.json, recovering the raft configuration from it",
 		zap.String("file", path), zap.Any("servers", config.Servers))
+	info, err := os.Stat(path)
+	if err != nil {
+		return known, err
+	}
+	known.lineage.Recovery = lineage.Recovery{Index: known.last, Time: info.ModTime().UnixNano()}
+	known.assumed = assumedCommits{known: d.fsm.Applied(), applied: known.last}
+	if err := d.saveLineage(known.lineage); err != nil {
+		return known, err
+	}
 	if err := raft.RecoverCluster(f.rc, d.fsm, f.logs, f.stable, f.snaps, f.transport, config); err != nil {
 		return known, fmt.Errorf("could not recover the raft configuration from %s: %w", path, err)
 	}

@@ -92,7 +92,7 @@ func TestSnapshotOfRecoveredCluster(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		l.has("b", 10)
 		l.has("c", 10)
-		if n := faults.logs.FilterMessageSnippet("split by a recovery").Len(); n != 2 {
+		if n := faults.logs.FilterMessageSnippet("drops committed").Len(); n != 2 {
 			t.Errorf("%d warnings, want one of each returned server", n)
 		}
 	})

@@ -148,9 +148,9 @@ func (f raftDeps) hideReset(s *Store) {
 	}
 }
 
-// wipeExceptions are the files that wipe keeps. The list of members prevents this server from
+// wipeExceptions are the files that wipe keeps. The list of members and the record of a dropped history prevent this server from
 // bootstrapping a cluster of its own if it stops before the repair is complete.
-var wipeExceptions = [...]string{"lock", membersFile, peersInfo}
+var wipeExceptions = [...]string{"lock", membersFile, peersInfo, droppedFile}
 
 // wipe deletes all data except wipeExceptions.
 func (d *disk) wipe() error {

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/durable"
+	"consul.internal/model/lineage"
 	"consul.internal/store/disklog"
 	"consul.internal/store/fsm"
 )
@@ -20,6 +21,8 @@ type replayResult struct {
 	last     uint64 // index of the last log entry, or of the snapshot
 	config   raft.Configuration
 	resumeAt resumePoint
+	lineage  lineage.Lineage
+	assumed  assumedCommits // set by a recovery
 }
 
 // replay restores the newest intact snapshot, verifies every log entry and applies the committed
@@ -161,6 +164,11 @@ func (d *disk) readLog(ctx context.Context, first, last, committed, snapIndex ui
 			}
 			term = e.Term
 			d.log.NonCommands().Add(e)
+			m, marked := markOf(e)
+			if r.lineage.Tip.Index == 0 {
+				r.lineage.Start = m
+			}
+			r.lineage.Append(m, marked)
 			if e.Type == raft.LogConfiguration && e.Index > snapIndex {
 				r.config = raft.DecodeConfiguration(e.Data)
 				if e.Index <= committed {

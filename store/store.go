@@ -84,6 +84,8 @@ type Store struct {
 	leadership   leadership
 	lease        *lease
 	rejoin       rejoin
+	lineage      ownLineage
+	forks        *Forks
 	progress     progress
 	level        atomic.Pointer[cachedLevel]
 	jumpDue      atomic.Bool // DNS zone serials must be raised; see JumpDue
@@ -99,6 +101,7 @@ type Store struct {
 // node is a running raft instance together with its stores and transport.
 type node struct {
 	*raft.Raft
+	logs      raft.LogStore // with the cache
 	stable    raft.StableStore
 	snapshots raft.SnapshotStore
 	transport *transport.Guard
@@ -162,7 +165,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 	s.fsm.OnRewind(s.onRewound)
 	s.leadership.init(s)
 	s.lease = newLease(s)
-	s.rejoin.s = s
+	s.rejoin.s, s.lineage.s, s.forks = s, s, newForks(s)
 	s.transfers.suspected = make(chan struct{}, 1)
 	s.bootstrapper, s.autopilot, s.comparer = newBootstrapper(s), newAutopilot(s), newComparer(s)
 	return s, nil
@@ -185,6 +188,9 @@ func (s *Store) fail(err error) {
 // Bootstrapper returns the component that forms a new cluster with the other servers.
 func (s *Store) Bootstrapper() *Bootstrapper { return s.bootstrapper }
 
+// Forks returns the component that notices and ends a second history of the data.
+func (s *Store) Forks() *Forks { return s.forks }
+
 // Members returns a handle for inspecting and changing raft membership.
 func (s *Store) Members() Members { return Members{s} }
 
@@ -206,6 +212,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	d := newGuard(s)
 	s.tasks.Go(s.watchTransfers)
 	s.tasks.Go(s.watchInstalls)
+	s.tasks.Go(s.forks.run)
 	if s.cfg.DataDir == "" {
 		mem := disklog.Memory{InmemStore: raft.NewInmemStore(), NonCommands: s.nonCommands}
 		f := raftDeps{rc: rc, logs: mem, stable: mem, snaps: raft.NewInmemSnapshotStore(), transport: d}
@@ -246,7 +253,7 @@ func newGuard(s *Store) *transport.Guard {
 		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address,
 		Votes: s.bootstrapper.handleVote, Run: s.tasks.Go, Elections: s.lease,
 		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote, Committed: s.noteCommitted, Matched: s.matched,
-		Clock: s.deps.Clock, Outdated: s.isOutdated,
+		Clock: s.deps.Clock, Outdated: s.isOutdated, Histories: s.forks,
 	})
 }
 
@@ -264,9 +271,11 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 		if err := s.rejoin.open(known.config); err != nil {
 			return err
 		}
+		s.forks.loadDropped()
 	}
+	s.lineage.reset(known)
 	if s.disk != nil && known.last == 0 {
-		if m, found := readSavedMembers(s.disk.dir); found && m.others(s.cfg.NodeID) > 0 {
+		if m, found := readSavedMembers(s.disk.dir); (found && m.others(s.cfg.NodeID) > 0) || s.forks.dropped.Load() != nil {
 			// The data were deleted, but this server belongs to a cluster, so it must not bootstrap one.
 			s.cfg.Bootstrap, s.cfg.Expect = false, 0
 		}
@@ -278,7 +287,9 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 	if s.cfg.Expect > 1 {
 		s.bootstrapper.seed.Store(archive)
 	}
-	id, err := f.initCluster(s.state.Cluster().ID, s.cfg.Bootstrap, archive != nil, known.last)
+	traced := f
+	traced.logs = tracedLog{f.logs, &s.lineage} // a bootstrap writes the first entry
+	id, err := traced.initCluster(s.state.Cluster().ID, s.cfg.Bootstrap, archive != nil, known.last)
 	if err != nil {
 		return err
 	}
@@ -313,7 +324,7 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 // newNode creates the store's raft instance. The instance receives no messages until runNode is called.
 func (s *Store) newNode(f raftDeps, at resumePoint) (*node, error) {
 	d := f.transport.(*transport.Guard)
-	cached, err := raft.NewLogCache(cachedEntries, d.Watch(f.logs))
+	cached, err := raft.NewLogCache(cachedEntries, d.Watch(tracedLog{f.logs, &s.lineage}))
 	if err != nil {
 		return nil, err
 	}
@@ -326,7 +337,7 @@ func (s *Store) newNode(f raftDeps, at resumePoint) (*node, error) {
 		return nil, fmt.Errorf("could not start raft: %w", err)
 	}
 	n := &node{
-		Raft: r, stable: f.stable, snapshots: f.snaps, transport: d, deps: f,
+		Raft: r, logs: cached, stable: f.stable, snapshots: f.snaps, transport: d, deps: f,
 		notify: notify, gone: make(chan struct{}), watched: make(chan struct{}),
 	}
 	s.node.Store(n)

@@ -62,7 +62,7 @@ func classOf(operation string) class {
 		rpc.OperatorDisconnected.Name, rpc.CAStatus.Name,
 		rpc.RaftStats.Name, rpc.RaftCompare.Name, rpc.RaftConfiguration.Name, rpc.RaftRemovePeer.Name,
 		rpc.RaftTransferLeader.Name, rpc.AutopilotGet.Name, rpc.AutopilotSet.Name, rpc.AutopilotHealth.Name,
-		rpc.AutopilotState.Name,
+		rpc.AutopilotState.Name, rpc.RaftForks.Name,
 		rpc.EnrolInvite.Name, rpc.EnrolCancel.Name, rpc.EnrolRevoke.Name, rpc.ObjectList.Name,
 		rpc.ACLTokenSet.Name, rpc.ACLTokenClone.Name, rpc.ACLTokenDelete.Name, rpc.ACLTokenGet.Name, rpc.ACLTokenList.Name,
 		rpc.ACLPolicyGet.Name, rpc.ACLRoleGet.Name, rpc.ACLLacks.Name, rpc.ACLPermitted.Name, rpc.ACLReplication.Name,
@@ -86,7 +86,7 @@ func classOf(operation string) class {
 		// Agents use these operations among themselves.
 	case rpc.CatalogSync.Name, rpc.ExternalTake.Name, rpc.ExternalReport.Name, rpc.PoolPing.Name, rpc.PoolConnected.Name,
 		rpc.ACLBlockDigests.Name, rpc.RaftPledge.Name, rpc.RaftDemote.Name, rpc.RaftLeave.Name, rpc.RaftSum.Name,
-		rpc.EnrolAdmit.Name:
+		rpc.RaftHistory.Name, rpc.EnrolAdmit.Name:
 		return closed
 	}
 	return unlisted

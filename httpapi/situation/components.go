@@ -11,6 +11,7 @@ import (
 	"consul.internal/dnsserver/readiness"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/httpapi/dns"
+	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
@@ -50,6 +51,9 @@ func Components() []Component {
 	return []Component{
 		{Source: AnyServer, topic: "drains", What: "the drains", read: (*reportBuilder).drains,
 			Path: "/v1/drains", New: func() condition.Reporter { return new(condition.Each[*catalog.Drain]) }},
+		{Source: AnyServer, topic: TopicServers, What: "the servers' histories", title: "The servers have had two histories",
+			read: (*reportBuilder).forks, everyName: true,
+			Path: "/v1/operator/raft/forks", New: func() condition.Reporter { return new(rpc.RaftForksReply) }},
 		{Source: Agent, topic: "configuration", What: "the configuration files", title: "This agent differs from its files",
 			read: (*reportBuilder).configuration,
 			Path: "/v1/agent/configuration", New: func() condition.Reporter { return new(condition.Configuration) }, everyName: true},
@@ -107,6 +111,14 @@ func (r *reportBuilder) drains(ctx context.Context) (condition.Reporter, error) 
 		return nil, err
 	}
 	return condition.Each[*catalog.Drain](out.Drains), nil
+}
+
+func (r *reportBuilder) forks(ctx context.Context) (condition.Reporter, error) {
+	out, err := rpc.Call(ctx, r.Caller, rpc.RaftForks, &rpc.RaftConfigurationRequest{ReadOptions: r.stale()})
+	if errors.Is(err, fault.NotFound) { // an earlier release, which has nothing to report
+		return condition.List{}, nil
+	}
+	return out, err
 }
 
 func (r *reportBuilder) configuration(context.Context) (condition.Reporter, error) {

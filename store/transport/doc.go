@@ -18,6 +18,10 @@
 //     enforces the promises of a bootstrap. A leadership transfer is exempt from the lease, so Guard revokes the lease first.
 //   - It removes the commit index from the messages of a leader that may have been replaced (Config.Outdated).
 //
+// # Two histories
+//
+// A leader's lineage travels with its messages, and Histories may refuse a message before raft sees it (histories.go).
+//
 // # Workarounds
 //
 //   - raft sends an empty message every few milliseconds, even in an idle cluster. The pipeline delays a message that repeats the

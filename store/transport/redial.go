@@ -20,10 +20,9 @@ func (e dialError) Unwrap() error { return e.error }
 // returning follower would appear up to date while still serving its old state.
 func (d *Guard) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) error {
-	heartbeat := in.PrevLogEntry == 0 && len(in.Entries) == 0
 	for {
 		err := d.appendEntries(id, addr, in, out)
-		if err == nil || heartbeat || !errors.As(err, new(dialError)) {
+		if err == nil || isHeartbeat(in) || !errors.As(err, new(dialError)) {
 			return err
 		}
 		if !d.cfg.Redial(id, addr, in.Term) {

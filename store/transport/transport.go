@@ -103,6 +103,7 @@ type Config struct {
 	Votes     func(raft.RPC, func(raft.RPC))     // forwards a vote request to raft or answers it directly
 	Run       func(func()) bool                  // runs a goroutine that the owner waits for
 	Elections Elections
+	Histories Histories
 	// Redial reports whether the leader for term should keep retrying an unreachable follower.
 	Redial func(id raft.ServerID, addr raft.ServerAddress, term uint64) bool
 	// CheckVote returns an error if a candidate whose log ends in lastTerm must not be elected. It applies to votes and pre-votes,
@@ -184,6 +185,10 @@ func (d *Guard) Open() {
 }
 
 func (d *Guard) dispatch(call raft.RPC) {
+	if err := d.checkHistory(call.Command); err != nil {
+		d.refuse(call, err)
+		return
+	}
 	d.received(call)
 	if err := d.checkVote(call.Command); err != nil {
 		respondError(call, err)
@@ -194,7 +199,7 @@ func (d *Guard) dispatch(call raft.RPC) {
 		d.cfg.Votes(call, d.Deliver)
 	case *raft.InstallSnapshotRequest:
 		if !d.skipSnapshot(call, in) {
-			d.Deliver(call)
+			d.install(call, in)
 		}
 	case *raft.AppendEntriesRequest:
 		call.Command = d.skipEntries(in)
@@ -274,6 +279,10 @@ func (d *Guard) SetHeartbeatHandler(handle func(raft.RPC)) {
 			call.Respond(nil, disklog.ErrGateShut)
 			return
 		}
+		if err := d.checkHistory(call.Command); err != nil {
+			respondError(call, err)
+			return
+		}
 		d.received(call)
 		if in, ok := call.Command.(*raft.AppendEntriesRequest); ok && !d.cfg.Elections.Follows(in.Term) {
 			d.Deliver(call)
@@ -330,7 +339,7 @@ func (d *Guard) appendEntries(id raft.ServerID, addr raft.ServerAddress,
 		return disklog.ErrGateShut
 	}
 	sent := d.cfg.Clock.Now()
-	err := d.Transport.AppendEntries(id, d.currentAddress(id, addr), d.withoutStaleCommit(in), out)
+	err := d.Transport.AppendEntries(id, d.currentAddress(id, addr), d.withLineage(d.withoutStaleCommit(in)), out)
 	if err == nil && out.Success {
 		d.cfg.Elections.Answered(id, in.Term, sent)
 	}
@@ -386,7 +395,9 @@ func (d *Guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress,
 	if d.cfg.Gate.IsShut() {
 		return disklog.ErrGateShut
 	}
-	return d.Transport.InstallSnapshot(id, d.currentAddress(id, addr), in, out, data)
+	sent := *in
+	sent.Leader = d.cfg.Histories.Lineage(0)
+	return d.Transport.InstallSnapshot(id, d.currentAddress(id, addr), &sent, out, data)
 }
 
 func (d *Guard) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, in *raft.TimeoutNowRequest, out *raft.TimeoutNowResponse) error {

@@ -70,6 +70,12 @@ func withStubs(d Config) Config {
 	return *harness.Fill(&d, &Config{
 		Address:   func(raft.ServerID) (string, bool) { return "", false },
 		Elections: follower{},
+		Histories: oneHistory{},
 		Outdated:  func() bool { return false },
 	})
 }
+
+// oneHistory admits every sender. The tests send nothing that its other methods would have to judge.
+type oneHistory struct{ Histories }
+
+func (oneHistory) CheckSender(raft.ServerID) error { return nil }
