@@ -23,6 +23,9 @@ conformance: build ### run the recorded cases against real agents (ARGS=-only=re
 torture: build ### work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)
 	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh
 
+test-old-disks: build ### put each of three and of five real servers back to four images, with and without a power loss (root; a quarter of an hour; RUN=regexp for some cases)
+	@RUN='$(RUN)' JOBS=$(JOBS) scripts/test-old-disks.sh $(BINARY)
+
 test-hostile: ### besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)
 	$(GO) test -count=1 -v -timeout 30m -run '^Test(Hostile|NameFlood)$$' ./daemon -args -hostile.full
 
