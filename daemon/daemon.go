@@ -12,8 +12,8 @@ import (
 	"consul.internal/agent"
 	"consul.internal/agent/advertised"
 	"consul.internal/agent/guard"
-	"consul.internal/agent/healthcache"
 	"consul.internal/agent/nodeid"
+	"consul.internal/agent/readcache"
 	"consul.internal/agent/sources"
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
@@ -327,7 +327,7 @@ func (d *Daemon) newCaller() rpc.Caller {
 	if s.Server.Enabled { // A server's own requests count against its incoming request limit, even if it forwards them.
 		caller = d.requests.Caller(caller)
 	} else {
-		cache := &healthcache.Caller{
+		cache := &readcache.Caller{
 			Next: caller, Names: d.views.names, Datacenter: s.Node.Datacenter,
 			DefaultWait: s.HTTP.DefaultQueryTime, MaxWait: s.HTTP.MaxQueryTime, Choose: server.Choose,
 		}

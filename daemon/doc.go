@@ -11,7 +11,7 @@
 //   - server.Server executes it.
 //
 // Requests from other agents enter at the router: rpc/remote → ratelimit.Limiter →
-// federation.Router.Relay → callmetrics.Server → server.Server. On a client agent, healthcache.Caller
+// federation.Router.Relay → callmetrics.Server → server.Server. On a client agent, readcache.Caller
 // answers what it can from the local view, and the router sends everything else to a server.
 //
 // Some components depend on each other. One that needs a component created later gets it by a

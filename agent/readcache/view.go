@@ -1,5 +1,5 @@
-// Package healthcache answers ?cached health reads on a client agent, from the same view that DNS uses.
-package healthcache
+// Package readcache answers ?cached health reads on a client agent, from the same view that DNS uses.
+package readcache
 
 import (
 	"context"
