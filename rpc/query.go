@@ -107,6 +107,9 @@ type QueryExecuteReply struct {
 	// Unknown lists the datacenters that could not be queried. It is set only if no instance was found and the request has Brief
 	// set. Without Brief, the request fails in that situation.
 	Unknown []string `cbor:",omitempty"`
+	// Parent reports that another query has a name below this one, as primary.db is below db. It is set only if the request has
+	// Brief. Such a request gets an empty reply instead of an error if no query has the name itself. Release 0.5.0 never sets it.
+	Parent bool `cbor:",omitempty"`
 	// Reasons says why each datacenter was used or skipped in a failover.
 	Reasons []steer.Reason `cbor:",omitempty"`
 	// Candidates is set if the request has Steers, and a traffic policy or a drain applies. The caller then picks instances from

@@ -32,6 +32,7 @@ type Result struct {
 	HasTTL     bool                // whether TTL is set; if not, the service's TTL applies
 	Instances  []*catalog.Instance // in answer order
 	Stale      bool
+	Parent     bool           `cbor:"-"` // another query has a name below this one, so the name exists even without instances
 	Reasons    []steer.Reason `cbor:"-"` // why each target was used or skipped; set if the query failed over
 	// Candidates are set if a traffic policy or a drain applies. Each answer is then chosen from them instead of Instances.
 	Candidates *steer.Candidates `cbor:",omitempty"`
@@ -65,7 +66,7 @@ func (q *query) prepared() Reply {
 		return q.failed(err)
 	}
 	if len(res.Instances) == 0 {
-		return q.missing()
+		return q.noResult(&res)
 	}
 	q.result = &res
 	if res.Candidates == nil {
@@ -73,7 +74,7 @@ func (q *query) prepared() Reply {
 	}
 	c, sorted := res.Candidates.Choose(q.z.ClientAt(q.client), time.Now())
 	if len(c.Used) == 0 {
-		return q.missing()
+		return q.noResult(&res)
 	}
 	q.sorted, q.source = sorted, largestSource(&c)
 	if _, addresses := familyOf(q.qtype); c.Policy.Traffic != nil && (addresses || !sorted) {
@@ -83,6 +84,14 @@ func (q *query) prepared() Reply {
 		q.z.shuffle(len(insts), func(a, b int) { insts[a], insts[b] = insts[b], insts[a] })
 	}
 	return q.answerFrom(c.Used[0])
+}
+
+// noResult answers for a prepared query without instances. The answer is NODATA if other names exist below it (RFC 8020).
+func (q *query) noResult(res *Result) Reply {
+	if res.Parent {
+		return q.nodata()
+	}
+	return q.missing()
 }
 
 // ttl returns the TTL for an answer built from insts. A prepared query's TTL takes precedence over the service's.

@@ -214,7 +214,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	case e != nil && gone(a, err):
 		c.empty(r.key, a, err)
 	case err == nil && c.revives(r.key, &a):
-		r.result = authdns.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true}
+		r.result = authdns.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true, Parent: a.Parent}
 	case err == nil && !gone(a, err) && r.generation == c.generation:
 		// Empty results are not cached: query templates match arbitrary names, which would fill the cache.
 		e = c.set(r.key, a)

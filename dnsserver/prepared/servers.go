@@ -109,6 +109,7 @@ func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 		a.Cluster = q.Mirror.Cluster()
 	}
 	a.Candidates, a.Lagging = out.Candidates, out.Failovers == 0 && out.LastContact > steer.StaleAfter
+	a.Parent = out.Parent
 	a.TTL, a.HasTTL = out.DNS.Duration()
 	return a, nil
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"consul.internal/acl"
@@ -214,10 +215,14 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	as := in.Target
 	err := s.Watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
 		index, resolved, err := s.resolve(ws, in)
+		q, out.Parent = resolved, in.Brief && s.hasQueriesBelow(ctx, in)
+		if out.Parent && errors.Is(err, fault.UnknownQuery) {
+			out.Datacenter, out.Instances = s.Config.Datacenter, nil
+			return index, nil
+		}
 		if err != nil {
 			return 0, err
 		}
-		q = resolved
 		// The query's own token takes precedence over that of the request.
 		if as.Token = q.Token; as.Token == "" {
 			as.Token = in.Token
@@ -237,7 +242,7 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 		out.Filtered = v.Removed && !v.HidesRemovals() && in.Token != ""
 		return index, nil
 	})
-	missedQuery := q == nil && fault.Of(err) == fault.NotFound && s.Lags()
+	missedQuery := q == nil && (err == nil || fault.Of(err) == fault.NotFound) && s.Lags()
 	missedToken := fault.Of(err) == fault.Denied && s.MayHaveMissed(as.Token)
 	if in.Brief && (missedQuery || missedToken) {
 		// This server lags, so it may not have applied the query or its token yet (rules R1 and G2 in test/judge).
@@ -245,6 +250,9 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	}
 	if err != nil {
 		return nil, err
+	}
+	if q == nil { // the name is only a parent
+		return out, nil
 	}
 	own := *in
 	own.Token = as.Token
@@ -265,6 +273,30 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 		}
 	}
 	return out, nil
+}
+
+// hasQueriesBelow reports whether a query that could answer the request's token has a DNS name below the requested one. The name
+// db._tcp is a parent of _primary.db._tcp, so a last label with an underscore is also tried without that label.
+func (s *Ops) hasQueriesBelow(ctx context.Context, in *rpc.QueryExecuteRequest) bool {
+	names := []string{in.Query}
+	if at := strings.LastIndexByte(in.Query, '.'); at > 0 && strings.HasPrefix(in.Query[at:], "._") {
+		names = append(names, in.Query[:at])
+	}
+	for _, name := range names {
+		for q := range s.Store.State().Queries().Below(name) {
+			if q.Token != "" {
+				return true
+			}
+			v, err := s.Filter(ctx, in.Target)
+			if err != nil {
+				return false
+			}
+			if v.MayRead(acl.Service, q.Service.Service) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // ExecuteRemote executes a query definition on behalf of a server in a remote datacenter.

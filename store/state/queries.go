@@ -1,6 +1,7 @@
 package state
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
@@ -17,6 +18,7 @@ const (
 	byQueryName  = "name"    // excludes templates
 	byTemplate   = "template"
 	bySession    = "session"
+	byLastLabels = "last-labels" // only names with dots
 )
 
 func queryTable() table {
@@ -26,6 +28,9 @@ func queryTable() table {
 			newIndex(primary, true, func(q *prepared.Query) (string, bool) { return queryKey(q.ID), true }),
 			newIndex(byQueryName, true, func(q *prepared.Query) (string, bool) { return nameKey(q.Name), q.Name != "" && !q.IsTemplate() }),
 			newIndex(byTemplate, true, func(q *prepared.Query) (string, bool) { return templateKey(q.Name), q.IsTemplate() }),
+			newIndex(byLastLabels, false, func(q *prepared.Query) (string, bool) {
+				return labelsKey(q.Name), strings.Contains(q.Name, ".")
+			}),
 			newIndex(bySession, false, func(q *prepared.Query) (string, bool) {
 				return joinKey(strings.ToLower(q.Session)), q.Session != ""
 			}),
@@ -38,6 +43,13 @@ func queryKey(id string) string { return joinKey(strings.ToLower(id)) }
 // templateKey returns a template's index key. It has no terminator, which allows longest-prefix
 // lookups. The leading colon gives the unnamed template a non-empty key.
 func templateKey(name string) string { return ":" + catalog.Fold(name) }
+
+// labelsKey returns the labels of a name in reverse order, so that the names below a name share a prefix.
+func labelsKey(name string) string {
+	labels := strings.Split(catalog.Fold(name), ".")
+	slices.Reverse(labels)
+	return strings.Join(labels, ".")
+}
 
 // Queries provides read access to the stored prepared queries.
 type Queries struct{ s *State }
@@ -74,6 +86,11 @@ func (r Queries) Find(ws memdb.WatchSet, name string) (index uint64, q *prepared
 	must(err)
 	q, _ = raw.(*prepared.Query)
 	return index, q, false
+}
+
+// Below iterates over the queries whose names end in "."+name.
+func (r Queries) Below(name string) iter.Seq[*prepared.Query] {
+	return withPrefix[*prepared.Query](r.s.read(nil), tableQueries, byLastLabels, labelsKey(name)+".")
 }
 
 // QueryWriter changes prepared queries in a transaction.

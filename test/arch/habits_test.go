@@ -31,6 +31,8 @@ var bubbles = map[string]bool{
 	"daemon/detour_test.go":       true,
 	"daemon/relay_token_test.go":  true,
 
+	"daemon/answers_query_parent_test.go": true,
+
 	"daemon/enrol_branch_test.go": true, "daemon/enrol_quorum_test.go": true,
 
 	"daemon/answers_everywhere_test.go": true, "daemon/zone_serial_test.go": true, "daemon/zone_forward_test.go": true,
