@@ -287,7 +287,7 @@ func (r *Resolver) fallback(old *cachedToken) *Principal {
 	case extend && old != nil:
 		return old.principal
 	case r.cfg.DownPolicy == DownAllow:
-		return &Principal{Authorizer: Everything(), Accessor: AnonymousID, Rules: "everything"}
+		return &Principal{Authorizer: Everything(), Accessor: AnonymousID, Rules: byAllowance}
 	case extend:
 		return &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options).WithDefault(r.allow), Accessor: AnonymousID, Rules: byDefault}
 	}

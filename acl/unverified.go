@@ -1,6 +1,11 @@
 package acl
 
-import "cmp"
+import (
+	"cmp"
+	"time"
+
+	"consul.internal/internal/fault"
+)
 
 // byDefault is the Principal.Rules value for a token that is not cached while no server can be reached. Such a token gets only the
 // default policy.
@@ -9,6 +14,13 @@ const byDefault = "by default"
 // byDenial is the Principal.Rules value for a token that may do nothing, because no server can be reached and the down policy is
 // "deny".
 const byDenial = "nothing"
+
+// byAllowance is the Principal.Rules value for a token that may do everything, because no server can be reached and the down policy
+// is "allow".
+const byAllowance = "everything"
+
+// AllowedByDownPolicy reports whether rules, a Principal.Rules value, shows that the down policy has granted all rights.
+func AllowedByDownPolicy(rules string) bool { return rules == byAllowance }
 
 // Assumed reports whether rules, a Principal.Rules value, shows that the down policy replaced the token's real permissions.
 func Assumed(rules string) bool { return rules == byDefault || rules == byDenial }
@@ -26,3 +38,28 @@ func (r *Resolver) Cached(secret string) *Resolution {
 // Unverified reports whether b has only the default policy, because its token is not cached and no server could be reached. This
 // happens only under the down policies that let a token keep its last known permissions.
 func (b *Principal) Unverified() bool { return b.Rules == byDefault }
+
+// DownDenial returns an error if the down policy "deny" has taken all rights from b.
+func (b *Principal) DownDenial() error {
+	if b.Rules != byDenial {
+		return nil
+	}
+	return fault.Because(fault.DownPolicy, fault.Newf(fault.Denied,
+		`Permission denied: the agent cannot check the token, because no server answers, and acl.down_policy is "deny". Run "consul status"`))
+}
+
+// Offline returns what Principal would return if no server answered. It never contacts a server. A secret that the servers did not
+// know at its last lookup stays unknown.
+func (r *Resolver) Offline(secret string) (*Principal, error) {
+	secret, now := cmp.Or(secret, AnonymousSecret), time.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, unknown := r.unknown[secret]; unknown && r.cfg.DownPolicy != DownDeny {
+		return nil, ErrNoToken()
+	}
+	old := r.tokens[secret]
+	if old != nil && now.Sub(old.at) < r.cfg.TTL {
+		return current(old.principal, now)
+	}
+	return current(r.fallback(old), now)
+}

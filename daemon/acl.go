@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/guard"
+	"consul.internal/agent/readcache"
 	"consul.internal/agent/tokens"
 	"consul.internal/configs"
 	"consul.internal/server/aclops"
@@ -87,6 +88,19 @@ func (d *Daemon) openGuard() (err error) {
 		d.onClose("tokens", d.guard.Close)
 	}
 	return err
+}
+
+// cacheTokens returns the functions by which cached reads resolve tokens. They read d.guard at call time, because it is created later.
+func (d *Daemon) cacheTokens() readcache.Tokens {
+	if !d.settings.ACL.Enabled {
+		return readcache.Tokens{}
+	}
+	return readcache.Tokens{
+		Principal: func(ctx context.Context, secret string) (*acl.Principal, error) {
+			return d.guard.Principal(ctx, secret)
+		},
+		Offline: func(ctx context.Context, secret string) (*acl.Principal, error) { return d.guard.Offline(ctx, secret) },
+	}
 }
 
 // dnsTokenChanged restarts all name subscriptions with the new DNS token. It also runs on every

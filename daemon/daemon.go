@@ -294,7 +294,11 @@ func (d *Daemon) openClient(life context.Context) error {
 // agent's requests.
 func (d *Daemon) newLocal(ctx context.Context) (err error) {
 	d.pools.Use(d.router, d.views.all)
-	d.caller = d.gate.Caller(d.newCaller())
+	caller, err := d.newCaller()
+	if err != nil {
+		return err
+	}
+	d.caller = d.gate.Caller(caller)
 	if err := d.views.openQueries(ctx, d); err != nil {
 		return err
 	}
@@ -321,14 +325,22 @@ func (d *Daemon) newLocal(ctx context.Context) (err error) {
 }
 
 // newCaller returns the router wrapped in the rate-limiting, caching and metrics Callers. The package comment gives their order.
-func (d *Daemon) newCaller() rpc.Caller {
+func (d *Daemon) newCaller() (rpc.Caller, error) {
 	s := d.settings
 	caller := d.outgoing.Caller(d.router)
 	if s.Server.Enabled { // A server's own requests count against its incoming request limit, even if it forwards them.
 		caller = d.requests.Caller(caller)
+	}
+	replies, err := readcache.NewReplies(caller, s.Node.Datacenter, d.cacheTokens(), d.opts.Clock)
+	if err != nil {
+		return nil, err
+	}
+	d.onClose("cached reads", replies.Close)
+	if s.Server.Enabled {
+		caller = &readcache.Local{Next: caller, Remote: replies, Datacenter: s.Node.Datacenter}
 	} else {
-		cache := &readcache.Caller{
-			Next: caller, Names: d.views.names, Datacenter: s.Node.Datacenter,
+		cache := &readcache.View{
+			Next: replies, Names: d.views.names, Datacenter: s.Node.Datacenter, Tokens: d.cacheTokens(),
 			DefaultWait: s.HTTP.DefaultQueryTime, MaxWait: s.HTTP.MaxQueryTime, Choose: server.Choose,
 		}
 		if s.ACL.Enabled {
@@ -336,7 +348,7 @@ func (d *Daemon) newCaller() rpc.Caller {
 		}
 		caller = cache
 	}
-	return callmetrics.NewClient(caller, d.opts.Metrics, s.Server.Enabled, s.Node.Datacenter)
+	return callmetrics.NewClient(caller, d.opts.Metrics, s.Server.Enabled, s.Node.Datacenter), nil
 }
 
 // hasLeader returns the function that reports whether the datacenter has a leader, as far as this agent knows.

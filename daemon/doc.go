@@ -5,14 +5,15 @@
 // On a server, a request passes through these Callers, outermost first:
 //
 //   - callmetrics.Client counts it.
+//   - readcache.Local and readcache.Replies handle reads with ?cached.
 //   - ratelimit.Limiter and ratelimit.OutgoingLimiter apply rate limits.
 //   - federation.Router sends it to this server, the leader or a remote datacenter.
 //   - callmetrics.Server times it.
 //   - server.Server executes it.
 //
 // Requests from other agents enter at the router: rpc/remote → ratelimit.Limiter →
-// federation.Router.Relay → callmetrics.Server → server.Server. On a client agent, readcache.Caller
-// answers what it can from the local view, and the router sends everything else to a server.
+// federation.Router.Relay → callmetrics.Server → server.Server. On a client agent, readcache.View
+// answers what it can from the local view. Everything else passes through readcache.Replies, and the router sends it to a server.
 //
 // Some components depend on each other. One that needs a component created later gets it by a
 // method, such as server.Server.Attach, or through a function that reads the Daemon's field at call time.

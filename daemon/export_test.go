@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"consul.internal/agent"
+	"consul.internal/agent/guard"
 	"consul.internal/agent/tokens"
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/httpapi/edge"
@@ -30,6 +31,7 @@ func (d *Daemon) Store() *store.Store          { return d.store }
 func (d *Daemon) Local() *agent.Local          { return d.local }
 func (d *Daemon) Tokens() *tokens.Store        { return d.tokens }
 func (d *Daemon) Leaves() *leaf.Manager        { return d.leaves }
+func (d *Daemon) Guard() *guard.Guard          { return d.guard }
 func (d *Daemon) Routes() []edge.Route         { return d.http.Routes() }
 func (d *Daemon) Pool() *lan.Pool              { return d.pools.LAN() }
 func (d *Daemon) WAN() *wan.Pool               { return d.pools.WAN() }

@@ -115,7 +115,7 @@ func (s catalogAPI) deregister(_ http.ResponseWriter, r *http.Request) (any, err
 	return true, nil
 }
 
-func (s catalogAPI) datacenters(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (s catalogAPI) datacenters(w http.ResponseWriter, r *http.Request) (any, error) {
 	opts, err := s.ReadOptions(r)
 	if err != nil {
 		return nil, err
@@ -123,6 +123,9 @@ func (s catalogAPI) datacenters(_ http.ResponseWriter, r *http.Request) (any, er
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{ReadOptions: opts})
 	if err != nil {
 		return nil, edge.Remote(err)
+	}
+	if opts.Cached {
+		edge.SetCacheStatus(w.Header(), &out.ReadMeta)
 	}
 	return edge.List(out.Datacenters), nil
 }

@@ -35,6 +35,8 @@ type DeregisterRequest struct {
 type DatacentersRequest struct{ ReadOptions }
 
 type DatacentersReply struct {
+	ReadMeta `cbor:"-" json:"-"` // only the calling agent's cache sets it
+
 	Datacenters []string
 	// Joining reports that the server has not reached the other datacenters yet, so Datacenters may be incomplete.
 	Joining bool `cbor:",omitempty"`

@@ -231,7 +231,15 @@ func ExpectData(in any, id string) {
 
 // DataChecked returns a reply's ReadMeta if the server has verified the request's Target.DataID, and nil if it has not.
 func DataChecked(out any) *ReadMeta {
-	if m, ok := out.(interface{ Meta() *ReadMeta }); ok && m.Meta().DataChecked {
+	if m := MetaOf(out); m != nil && m.DataChecked {
+		return m
+	}
+	return nil
+}
+
+// MetaOf returns the ReadMeta of a reply, or nil if it has none.
+func MetaOf(out any) *ReadMeta {
+	if m, ok := out.(interface{ Meta() *ReadMeta }); ok {
 		return m.Meta()
 	}
 	return nil

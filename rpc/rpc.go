@@ -113,6 +113,8 @@ type ReadMeta struct {
 	NotModified bool
 	// Filtered reports that the result omits items that the token may not read.
 	Filtered bool
+	// FromMemory reports that the calling agent has answered a cached read itself. It is never sent.
+	FromMemory bool `cbor:"-" json:"-"`
 	// Age is the maximum age of an answer from an agent's memory; 0 means current.
 	Age time.Duration
 	// DataChecked reports that the server has verified the request's Target.DataID against its own data.

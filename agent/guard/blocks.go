@@ -144,10 +144,18 @@ func (g *Guard) forget(gone []acl.Digest) {
 // unlessBlocked resolves a token through cache. It returns acl.ErrBlocked if the token is blocked.
 func (g *Guard) unlessBlocked(ctx context.Context, cache *acl.Resolver, secret string) (*acl.Principal, error) {
 	g.blocks.await(ctx)
+	if err := g.checkBlock(cache, secret); err != nil {
+		return nil, err
+	}
+	return cache.Principal(ctx, secret)
+}
+
+// checkBlock returns acl.ErrBlocked if the token is known to be blocked.
+func (g *Guard) checkBlock(cache *acl.Resolver, secret string) error {
 	// Take the accessor ID from the cache. The result of cache.Principal lacks the ID if it comes from the down policy.
 	said, blocked := cache.Cached(secret), g.blocks.blocked.Load()
 	if said != nil && blocked != nil && len(*blocked) > 0 && slices.Contains(*blocked, acl.AccessorDigest(said.Accessor)) {
-		return nil, acl.ErrBlocked(said.Accessor, g.cfg.Datacenter)
+		return acl.ErrBlocked(said.Accessor, g.cfg.Datacenter)
 	}
-	return cache.Principal(ctx, secret)
+	return nil
 }

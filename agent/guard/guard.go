@@ -109,6 +109,17 @@ func (g *Guard) resolve(ctx context.Context, secret string) (*acl.Principal, err
 	return g.unlessBlocked(ctx, g.cache, secret)
 }
 
+// Offline returns the permissions that a token has while no server answers. A client agent does not try to reach one.
+func (g *Guard) Offline(ctx context.Context, secret string) (*acl.Principal, error) {
+	if g.cache == nil {
+		return g.others.Principal(acl.NoWait(ctx), secret)
+	}
+	if err := g.checkBlock(g.cache, secret); err != nil {
+		return nil, err
+	}
+	return g.cache.Offline(secret)
+}
+
 // Expire makes a client agent ask the servers again the next time that the token is used.
 func (g *Guard) Expire(secret string) {
 	if g.cache != nil {

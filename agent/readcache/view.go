@@ -1,4 +1,3 @@
-// Package readcache answers ?cached health reads on a client agent, from the same view that DNS uses.
 package readcache
 
 import (
@@ -7,32 +6,34 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
 
-// Caller answers ?cached service health reads from Names. It forwards all other requests, and any read that
+// View answers ?cached service health reads from Names. It forwards all other requests, and any read that
 // the view cannot answer, to Next.
-type Caller struct {
+type View struct {
 	Next                 rpc.Caller
 	Names                Names
 	Datacenter           string        // the local datacenter
 	DefaultWait, MaxWait time.Duration // default and maximum wait time of a blocking query
 	// Token returns the ACL token that filters the data in Names. Only requests with the same token are answered from Names. Token
 	// is nil if ACLs are disabled.
-	Token func() string
+	Token  func() string
+	Tokens Tokens
 	// Choose applies the request's tags and filters, as a server does.
 	Choose func(*rpc.ServiceRequest, []*catalog.Instance) ([]*catalog.Instance, error)
 }
 
-// Names is the part of view.Mirror that a Caller uses.
+// Names is the part of view.Mirror that a View uses.
 type Names interface {
 	WaitService(ctx context.Context, service string, after uint64) (*view.Service, view.State, error)
 }
 
-func (r *Caller) Call(ctx context.Context, method string, in, out any) error {
+func (r *View) Call(ctx context.Context, method string, in, out any) error {
 	req, isRead := in.(*rpc.ServiceRequest)
 	reply, fits := out.(*rpc.InstancesReply)
 	if method != rpc.HealthService.Name || !isRead || !fits || !r.canAnswer(req) {
@@ -42,11 +43,26 @@ func (r *Caller) Call(ctx context.Context, method string, in, out any) error {
 	if fault.Of(err) == fault.Unavailable && ctx.Err() == nil {
 		return r.Next.Call(ctx, method, in, out) // the view has no data yet; fall back to the servers
 	}
+	if err == nil && !reply.KnownLeader {
+		if _, denial := r.Tokens.offline(ctx, req.Token); acl.DeniedByDownPolicy(denial) {
+			return r.confirm(ctx, *req, reply, denial)
+		}
+	}
+	return err
+}
+
+// confirm replaces a stale reply that the token may not get with that of a server. It returns denial if no server answers.
+func (r *View) confirm(ctx context.Context, in rpc.ServiceRequest, out *rpc.InstancesReply, denial error) error {
+	in.MinIndex, *out = 0, rpc.InstancesReply{} // a blocking query has waited already
+	err := r.Next.Call(ctx, rpc.HealthService.Name, &in, out)
+	if unanswered(err) {
+		return denial
+	}
 	return err
 }
 
 // canAnswer reports whether the request can be served from the view.
-func (r *Caller) canAnswer(in *rpc.ServiceRequest) bool {
+func (r *View) canAnswer(in *rpc.ServiceRequest) bool {
 	local := in.Datacenter == "" || in.Datacenter == r.Datacenter
 	plain := !in.Connect && !in.Ingress && !in.Central && in.Near == ""
 	if !in.Cached || !local || !plain || !view.ServiceSubject(in.Service).Valid() {
@@ -55,7 +71,7 @@ func (r *Caller) canAnswer(in *rpc.ServiceRequest) bool {
 	return r.Token == nil || in.Token == r.Token()
 }
 
-func (r *Caller) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.InstancesReply) error {
+func (r *View) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.InstancesReply) error {
 	waiting := ctx
 	if in.MinIndex > 0 {
 		wait := in.MaxWait
@@ -68,6 +84,7 @@ func (r *Caller) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.In
 		waiting, cancel = context.WithTimeout(ctx, wait+rand.N(wait/16+1))
 		defer cancel()
 	}
+	_, _, unknown := r.Names.WaitService(view.NoWait(), in.Service, 0) // fails if the lookup below must ask a server
 	svc, st, err := r.Names.WaitService(waiting, in.Service, in.MinIndex)
 	if err != nil {
 		return err
@@ -82,7 +99,7 @@ func (r *Caller) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.In
 	} else if _, err := r.Choose(in, nil); err != nil {
 		return err // report an invalid filter even if there is nothing to filter
 	}
-	out.Index = max(st.Index, 1)
+	out.Index, out.FromMemory = max(st.Index, 1), unknown == nil || st.Stale
 	out.KnownLeader, out.Consistency = !st.Stale, in.Consistency
 	out.NotModified = in.MinIndex > 0 && out.Index <= in.MinIndex && errors.Is(waiting.Err(), context.DeadlineExceeded)
 	if st.Stale {

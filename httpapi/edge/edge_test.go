@@ -227,7 +227,8 @@ func TestSetMeta(t *testing.T) {
 		{"stale", rpc.ReadMeta{Index: 9, KnownLeader: true, LastContact: 1500 * time.Millisecond, Consistency: rpc.Stale}, map[string]string{
 			"X-Consul-Index": "9", "X-Consul-Knownleader": "true", "X-Consul-Lastcontact": "1500", "X-Consul-Effective-Consistency": "stale",
 		}},
-		{"cached", rpc.ReadMeta{Index: 9, Age: 2900 * time.Millisecond}, map[string]string{
+		{"cached", rpc.ReadMeta{Index: 9}, map[string]string{"X-Cache": "MISS", "Age": "0"}},
+		{"cached", rpc.ReadMeta{Index: 9, FromMemory: true, Age: 2900 * time.Millisecond}, map[string]string{
 			"X-Consul-Index": "9", "X-Cache": "HIT", "Age": "2", "X-Consul-Query-Backend": "",
 		}},
 	} {

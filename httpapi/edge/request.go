@@ -149,13 +149,19 @@ func SetMeta(w http.ResponseWriter, r *http.Request, m *rpc.ReadMeta) {
 		h.Set("X-Consul-Results-Filtered-By-Acls", "true")
 	}
 	if Has(r, "cached") {
-		// The servers push updates to the agent, so there are no cache misses. The age is nonzero only while the update stream is
-		// interrupted.
-		h.Set("X-Cache", "HIT")
-		h.Set("Age", strconv.FormatInt(int64(m.Age/time.Second), 10))
+		SetCacheStatus(h, m)
 		return
 	}
 	SetHeaders(h, "X-Consul-Query-Backend", "blocking-query")
+}
+
+// SetCacheStatus sets the headers that say whether the agent has answered from its memory, and how old that answer is.
+func SetCacheStatus(h http.Header, m *rpc.ReadMeta) {
+	status := "MISS"
+	if m.FromMemory {
+		status = "HIT"
+	}
+	SetHeaders(h, "X-Cache", status, "Age", strconv.FormatInt(int64(m.Age/time.Second), 10))
 }
 
 // SetHeaders sets pairs of names and values with one allocation. The names must be in canonical form.

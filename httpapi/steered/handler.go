@@ -90,7 +90,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, b *edge.Base, in
 	if err != nil {
 		return nil, err
 	}
-	meta := rpc.ReadMeta{Index: res.index, KnownLeader: !res.stale, Consistency: rpc.Stale}
+	meta := rpc.ReadMeta{Index: res.index, KnownLeader: !res.stale, Consistency: rpc.Stale, FromMemory: true}
 	if res.stale {
 		meta.Age = time.Since(res.confirmed)
 		meta.LastContact = meta.Age

@@ -31,7 +31,7 @@ var bubbles = map[string]bool{
 	"daemon/detour_test.go":       true,
 	"daemon/relay_token_test.go":  true,
 
-	"daemon/answers_query_parent_test.go": true,
+	"daemon/answers_query_parent_test.go": true, "daemon/cached_outage_test.go": true,
 
 	"daemon/enrol_branch_test.go": true, "daemon/enrol_quorum_test.go": true,
 

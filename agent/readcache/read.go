@@ -1,0 +1,143 @@
+package readcache
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	"consul.internal/rpc"
+)
+
+// read is one cached read in Replies.
+type read[Req, Resp any] struct {
+	*Replies
+	method  rpc.Method[Req, Resp]
+	request Req
+	key     key
+	token   string
+	target  string // the datacenter that is asked
+}
+
+// answer returns the servers' reply, or else their last one. If after is not 0, the read is a blocking query.
+func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
+	var reply *Resp
+	var err error
+	switch last, _ := r.usable(ctx); {
+	case last == nil:
+		reply, err = r.fetch(ctx, after, wait)
+	case after > 0 && last.index <= after:
+		reply, err = r.block(ctx, after, wait)
+	default:
+		reply, err = r.poll(ctx, after, wait)
+	}
+	if !unanswered(err) || ctx.Err() != nil {
+		return reply, err
+	}
+	last, denial := r.usable(ctx) // the token may have expired meanwhile
+	if last == nil {
+		return nil, cmp.Or(denial, err)
+	}
+	return r.repeat(last, after)
+}
+
+// usable returns the last reply if the token may still see it, and otherwise nil. The error says why a token may see nothing.
+func (r *read[Req, Resp]) usable(ctx context.Context) (*entry, error) {
+	last := r.last.get(r.key)
+	if last == nil {
+		return nil, nil
+	}
+	now, err := r.tokens.offline(ctx, r.token)
+	if err != nil || !now.cover(last.rights) {
+		return nil, err
+	}
+	return last, nil
+}
+
+// fetch asks the servers once, and keeps their reply.
+func (r *read[Req, Resp]) fetch(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
+	req := r.request
+	opts := rpc.ReadOf(&req)
+	opts.MinIndex, opts.MaxWait = after, wait
+	reply, err := rpc.Call(ctx, r.next, r.method, &req)
+	if refused(err) {
+		r.last.drop(r.key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.heardFrom(r.target)
+	if err := r.keep(ctx, reply); err != nil {
+		r.last.drop(r.key) // the read has succeeded all the same, but an older reply must not follow this one
+	}
+	return reply, nil
+}
+
+// keep stores a reply as the last one.
+func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp) (err error) {
+	meta := rpc.MetaOf(reply)
+	e := &entry{key: r.key, index: meta.Index, confirmed: r.clock.Now().Add(-meta.LastContact)}
+	if e.rights, err = r.tokens.current(ctx, r.token); err != nil {
+		return err
+	}
+	if e.reply, err = r.codec.Encode(reply); err != nil {
+		return err
+	}
+	r.last.put(e)
+	return nil
+}
+
+// poll asks the servers, but leaves the read to the background if they are silent or slow.
+func (r *read[Req, Resp]) poll(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
+	if !r.isSilent(r.target) {
+		brief, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		if reply, err := r.fetch(brief, after, wait); err == nil || brief.Err() == nil {
+			return reply, err
+		}
+	}
+	return nil, r.giveUp(ctx)
+}
+
+// giveUp continues the read in the background, unless its client has left. It returns the error of a read that has waited in vain.
+func (r *read[Req, Resp]) giveUp(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return fault.With(fault.Unavailable, context.Cause(ctx))
+	}
+	r.refresh(r.key, r.target, func(ctx context.Context) { _, _ = r.fetch(ctx, 0, 0) }) // fetch keeps or drops the reply
+	return fault.Newf(fault.Unavailable, "no server of datacenter %s has answered in time: check them with \"consul status\"", r.target)
+}
+
+// block repeats a blocking query until a server answers it or its time is up. A client would call again at once if it got its own
+// index back earlier.
+func (r *read[Req, Resp]) block(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
+	wait = cmp.Or(wait, rpc.DefaultWait)
+	end := time.Now().Add(wait)
+	bounded, cancel := context.WithTimeout(ctx, wait+wait/16+patience) // the servers add up to a sixteenth
+	defer cancel()
+	for {
+		reply, err := r.fetch(bounded, after, max(time.Until(end), time.Nanosecond))
+		switch {
+		case err != nil && bounded.Err() != nil:
+			return nil, r.giveUp(ctx)
+		case !unanswered(err):
+			return reply, err
+		}
+		if !sleep.For(ctx, min(sleep.Jitter(patience), time.Until(end))) || !time.Now().Before(end) {
+			return nil, err
+		}
+	}
+}
+
+// repeat returns a copy of the last reply, with its age.
+func (r *read[Req, Resp]) repeat(last *entry, after uint64) (*Resp, error) {
+	reply := new(Resp)
+	if err := r.codec.Decode(last.reply, reply); err != nil {
+		return nil, err
+	}
+	meta, age := rpc.MetaOf(reply), r.clock.Since(last.confirmed)
+	meta.FromMemory, meta.Age, meta.LastContact, meta.KnownLeader = true, age, age, false
+	meta.NotModified = after > 0 && meta.Index <= after
+	return reply, nil
+}

@@ -1,0 +1,167 @@
+package readcache
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"sync"
+	"time"
+
+	"consul.internal/internal/boottime"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+	"consul.internal/rpc/codec"
+)
+
+const (
+	// patience is how long a read waits for the servers if the last reply could answer it. It is also the pause between the
+	// attempts of a blocking query.
+	patience = time.Second
+	// maxRefreshes limits the reads that run in the background.
+	maxRefreshes = 256
+)
+
+// Replies sends cached reads to the servers, and repeats the last reply to the same request and token while no server answers. It
+// covers the operations that Consul caches. It is safe for concurrent use.
+//
+// A call without servers can take many seconds to fail, so a read that has a last reply waits only for the time of patience. But
+// the servers may just be slow, and then the reply must not freeze. The read is therefore repeated in the background, without that
+// limit. The datacenter counts as silent until a background read ends or any read succeeds. Meanwhile, other reads do not wait at
+// all, and only start their own background read.
+type Replies struct {
+	next       rpc.Caller
+	datacenter string
+	tokens     Tokens
+	clock      boottime.Clock
+	codec      *codec.Codec
+	last       store
+
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	mu         sync.Mutex
+	refreshing map[key]bool
+	silent     map[string]bool // by datacenter
+}
+
+// NewReplies returns the Replies of an agent in the given datacenter. The caller must close it.
+func NewReplies(next rpc.Caller, datacenter string, tokens Tokens, clock boottime.Clock) (*Replies, error) {
+	with, err := codec.New()
+	if err != nil {
+		return nil, err
+	}
+	c := &Replies{
+		next: next, datacenter: datacenter, tokens: tokens, clock: clock, codec: with,
+		last: store{entries: map[key]*list.Element{}}, refreshing: map[key]bool{}, silent: map[string]bool{},
+	}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c, nil
+}
+
+// Close ends the reads that run in the background.
+func (c *Replies) Close() error {
+	c.mu.Lock()
+	c.cancel()
+	c.mu.Unlock()
+	c.wg.Wait()
+	return nil
+}
+
+func (c *Replies) Call(ctx context.Context, method string, in, out any) error {
+	if opts := rpc.ReadOf(in); opts == nil || !opts.Cached {
+		return c.next.Call(ctx, method, in, out)
+	}
+	switch method {
+	case rpc.CatalogDatacenters.Name:
+		return serve(ctx, c, rpc.CatalogDatacenters, in, out)
+	case rpc.CatalogServices.Name:
+		return serve(ctx, c, rpc.CatalogServices, in, out)
+	case rpc.CatalogService.Name:
+		return serve(ctx, c, rpc.CatalogService, in, out)
+	case rpc.HealthService.Name:
+		return serve(ctx, c, rpc.HealthService, in, out)
+	case rpc.QueryExecute.Name:
+		return serve(ctx, c, rpc.QueryExecute, in, out)
+	}
+	return c.next.Call(ctx, method, in, out)
+}
+
+// serve performs one cached read of the operation m.
+func serve[Req, Resp any](ctx context.Context, c *Replies, m rpc.Method[Req, Resp], in, out any) error {
+	req, isRequest := in.(*Req)
+	reply, isReply := out.(*Resp)
+	if !isRequest || !isReply {
+		return c.next.Call(ctx, m.Name, in, out)
+	}
+	opts := *rpc.ReadOf(req)
+	r := &read[Req, Resp]{
+		Replies: c, method: m, request: *req, key: keyOf(m.Name, *req), token: opts.Token, target: cmp.Or(opts.Datacenter, c.datacenter),
+	}
+	got, err := r.answer(ctx, opts.MinIndex, opts.MaxWait)
+	if err != nil {
+		return err
+	}
+	*reply = *got
+	return nil
+}
+
+// keyOf returns the key of a request. It ignores the parameters of blocking queries, and the address of the client.
+func keyOf[Req any](method string, req Req) key {
+	opts := rpc.ReadOf(&req)
+	opts.MinIndex, opts.MaxWait = 0, 0
+	if q, ok := any(&req).(*rpc.QueryExecuteRequest); ok {
+		q.Origin.IP = ""
+	}
+	return sha256.Sum256(fmt.Appendf(nil, "%s %#v", method, req)) // requests contain no pointers, and fmt sorts maps
+}
+
+// unanswered reports whether err means that no server has answered.
+func unanswered(err error) bool {
+	switch fault.Of(err) {
+	case fault.Unavailable, fault.NoLeader, fault.NotLeader, fault.NoRoute, fault.Unknown:
+		return true
+	}
+	return false
+}
+
+// refused reports whether err is an answer of the servers that outdates the last reply.
+func refused(err error) bool {
+	switch fault.Of(err) {
+	case fault.Denied, fault.NotFound, fault.Invalid:
+		return true
+	}
+	return false
+}
+
+func (c *Replies) isSilent(datacenter string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.silent[datacenter]
+}
+
+func (c *Replies) heardFrom(datacenter string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.silent, datacenter)
+}
+
+// refresh runs fetch in the background, unless the same request runs already, or too many others do. The datacenter is silent
+// while fetch runs.
+func (c *Replies) refresh(k key, datacenter string, fetch func(context.Context)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx.Err() != nil || c.refreshing[k] || len(c.refreshing) >= maxRefreshes {
+		return
+	}
+	c.refreshing[k], c.silent[datacenter] = true, true
+	c.wg.Go(func() {
+		fetch(c.ctx)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.refreshing, k)
+		delete(c.silent, datacenter)
+	})
+}
