@@ -5,7 +5,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
+
+	"consul.internal/internal/hclconf"
 )
 
 // watchInterval is how often the files are polled. Each poll costs a few system calls.
@@ -16,7 +19,8 @@ const watchInterval = time.Second
 func WatchFiles(ctx context.Context, paths []string, out chan<- struct{}) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
-	told, last := fileStates(paths), ""
+	told := fileStates(paths)
+	last := told
 	for {
 		select {
 		case <-tick.C:
@@ -24,7 +28,7 @@ func WatchFiles(ctx context.Context, paths []string, out chan<- struct{}) {
 			return
 		}
 		now := fileStates(paths)
-		if now != told && now == last {
+		if !slices.EqualFunc(now, told, fileState.same) && slices.EqualFunc(now, last, fileState.same) {
 			told = now
 			select {
 			case out <- struct{}{}:
@@ -36,21 +40,28 @@ func WatchFiles(ctx context.Context, paths []string, out chan<- struct{}) {
 	}
 }
 
-// fileStates returns a fingerprint of the files' names, sizes and modification times.
-func fileStates(paths []string) string {
-	var seen []byte
-	add := func(path string, info fs.FileInfo) {
-		seen = append(seen, path...)
-		seen = info.ModTime().AppendFormat(append(seen, 0), time.RFC3339Nano)
-		seen = append(seen, byte(info.Size()), byte(info.Size()>>8), byte(info.Size()>>16), 0)
-	}
+// fileState is a path, and the file that it leads to.
+type fileState struct {
+	path string
+	info fs.FileInfo
+}
+
+// same reports whether both states show the same content. Size and modification time are not enough, because Nix and other
+// reproducible builds give all files the same time.
+func (s fileState) same(o fileState) bool {
+	return s.path == o.path && os.SameFile(s.info, o.info) && s.info.Size() == o.info.Size() &&
+		s.info.ModTime().Equal(o.info.ModTime()) && changeTime(s.info) == changeTime(o.info)
+}
+
+// fileStates returns the states of the given files, and of the files in the given directories.
+func fileStates(paths []string) (seen []fileState) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		if err != nil {
-			continue // omitting a removed file changes the fingerprint
+			continue // omitting a removed file changes the list
 		}
 		if !info.IsDir() {
-			add(path, info)
+			seen = append(seen, fileState{path, info})
 			continue
 		}
 		entries, err := os.ReadDir(path)
@@ -59,10 +70,10 @@ func fileStates(paths []string) string {
 		}
 		for _, e := range entries {
 			full := filepath.Join(path, e.Name())
-			if info, err := os.Stat(full); err == nil && !info.IsDir() { // follows symlinks
-				add(full, info)
+			if info, err := os.Stat(full); err == nil && !info.IsDir() && hclconf.Byproduct(full) == "" { // follows symlinks
+				seen = append(seen, fileState{full, info})
 			}
 		}
 	}
-	return string(seen)
+	return seen
 }

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -47,5 +48,23 @@ func TestChanges(t *testing.T) {
 		}
 		step("a removed file", 1)
 		step("nothing more", 0)
+
+		store := t.TempDir()
+		build := func(name, text string) {
+			put(filepath.Join(store, name), text)
+			if err := os.Chtimes(filepath.Join(store, name), time.Unix(1, 0), time.Unix(1, 0)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, name := range []string{"80", "81"} {
+			build(name, name)
+			link := filepath.Join(store, "link")
+			if err := errors.Join(os.Symlink(filepath.Join(store, name), link), os.Rename(link, file)); err != nil {
+				t.Fatal(err)
+			}
+			step("a link to a file of the same size and time", 1)
+		}
+		put(filepath.Join(dir, ".#a.hcl"), "lock")
+		step("a lock file", 0)
 	})
 }

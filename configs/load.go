@@ -181,16 +181,16 @@ func (l *loader) path(path string) {
 	}
 	for _, e := range entries {
 		full := filepath.Join(path, e.Name())
+		if what := hclconf.Byproduct(full); what != "" {
+			l.warnings = append(l.warnings, SkippedFile+full+", which is "+what)
+			continue
+		}
 		info, err := os.Stat(full) // follows symlinks
 		if err != nil {
 			l.failStat(full, err)
 			continue
 		}
 		if info.IsDir() || (e.Name() == EnvFile && l.format(full) == "") || l.in.namesItself(full) {
-			continue
-		}
-		if hclconf.IsMacMetadata(full) {
-			l.warnings = append(l.warnings, SkippedFile+full+", which is metadata of macOS; delete it")
 			continue
 		}
 		format := l.format(full)

@@ -80,9 +80,18 @@ func ReadAgentPEM(path string) ([]byte, error) {
 	return ToUTF8(src), err
 }
 
-// IsMacMetadata reports whether path names an AppleDouble file, such as "._a.hcl" beside "a.hcl". macOS adds these files to
-// archives and to non-Apple file systems.
-func IsMacMetadata(path string) bool { return strings.HasPrefix(filepath.Base(path), "._") }
+// Byproduct describes a file that another program puts beside a hand-written one, and that has the same extension. It returns ""
+// for any other file. macOS adds "._a.hcl" to archives and to non-Apple file systems, and Emacs keeps the dangling link ".#a.hcl"
+// while "a.hcl" has unsaved changes.
+func Byproduct(path string) string {
+	switch name := filepath.Base(path); {
+	case strings.HasPrefix(name, "._"):
+		return "metadata of macOS; delete it"
+	case strings.HasPrefix(name, ".#"):
+		return "a lock of Emacs; save the file in the editor, or delete the lock"
+	}
+	return ""
+}
 
 // CheckJSON returns an error with the position if text is not one JSON value.
 func CheckJSON(name string, text []byte) error {

@@ -15,6 +15,7 @@ import (
 	"consul.internal/cmd/consul/resolver"
 	"consul.internal/configs"
 	"consul.internal/internal/durable"
+	"consul.internal/internal/hclconf"
 	"consul.internal/model/trust"
 )
 
@@ -56,7 +57,7 @@ func (l *layout) checkFiles(allowed func(key string) bool) error {
 	for _, e := range entries {
 		path, format := filepath.Join(l.configDir, e.Name()), strings.ToLower(filepath.Ext(e.Name()))
 		isOwn := e.Name() == configName || e.Name() == resolver.ConfigName || (e.Name() == "agent.hcl" && l.hasDefaultServer())
-		if isOwn || (format != ".hcl" && format != ".json") {
+		if isOwn || hclconf.Byproduct(path) != "" || (format != ".hcl" && format != ".json") {
 			continue
 		}
 		keys, err := keysOf(path)

@@ -45,7 +45,7 @@ func readFiles(paths []string) (out []configFile, err error) {
 			}
 			names = nil
 			for _, e := range entries {
-				if !e.IsDir() && isConfig(e.Name()) && !hclconf.IsMacMetadata(e.Name()) {
+				if !e.IsDir() && isConfig(e.Name()) && hclconf.Byproduct(e.Name()) == "" {
 					names = append(names, filepath.Join(path, e.Name()))
 				}
 			}
