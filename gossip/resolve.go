@@ -27,6 +27,8 @@ func CheckTarget(item string) error {
 		return fault.With(fault.Invalid, cloudjoin.Check(item))
 	case strings.Contains(item, "{{"):
 		return nil
+	case strings.Contains(item, "=") && strings.Contains(item, " "): // the settings of a cloud provider may contain a secret
+		return fault.Newf(fault.Invalid, "an address to join has settings, but no provider: write HOST, HOST:PORT or provider=NAME KEY=VALUE")
 	}
 	_, _, err := split(item, 1) // the port does not matter
 	return err

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"strings"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
@@ -92,6 +93,9 @@ func CheckPath(text string) error {
 // CheckHeader validates a header's name and value. The error omits the value, which may be a
 // secret.
 func CheckHeader(name, text string) error {
+	if before, _, whole := strings.Cut(name, ":"); whole {
+		return fmt.Errorf("the name of the header %q for the metrics server is followed by a colon: give the value separately", before)
+	}
 	if !httpguts.ValidHeaderFieldName(name) {
 		return fmt.Errorf("%q is not a valid name of a header for the metrics server: use letters, digits and hyphens", name)
 	}

@@ -249,6 +249,10 @@ func (d *decoder) unknown(path string, f Field, fs []field) {
 		d.errs.add(f.KeyRange, "unknown field %q", full)
 		return
 	}
+	if holdsSecret(path) && !quotableKey(f.Key) {
+		d.errs.add(f.KeyRange, "invalid config key in %s", path)
+		return
+	}
 	var names []string
 	for _, one := range fs {
 		if one.removed == "" {
@@ -291,34 +295,42 @@ func (d *decoder) walk(path string, t reflect.Type, depth int, f func(string)) {
 }
 
 func (d *decoder) mismatch(path string, n *Node, want string) {
-	if d.body {
+	text := n.Text
+	if n.Kind == Bool {
+		text = strconv.FormatBool(n.Bool)
+	}
+	// A key such as token_ttl is named like a secret, but its type cannot hold one.
+	secret := text != "" && holdsSecret(path) && !slices.Contains([]string{"bool", "int", "number", "duration"}, want)
+	switch {
+	case d.body && secret:
+		d.errs.add(n.Range, "%s: expected %s, found a %s", path, bodyWord(want), n.Kind)
+	case d.body:
 		d.errs.add(n.Range, "%s: expected %s, found %s", path, bodyWord(want), bodyValue(n))
-		return
-	}
-	got := n.Kind.String()
-	switch n.Kind {
-	case Bool, Number, String:
-		text := n.Text
-		if n.Kind == Bool {
-			text = strconv.FormatBool(n.Bool)
-		}
-		hint := ""
-		boolInQuotes := n.Kind == String && want == "bool" && (text == "true" || text == "false")
-		intInQuotes := n.Kind == String && want == "int" && validNumber(text)
-		switch {
-		case boolInQuotes || intInQuotes:
-			hint = "; write it without quotes"
-		case want == "duration" && n.Kind == Number:
-			hint = fmt.Sprintf("; write it in quotes and with a unit, such as \"%ss\"", text)
-		case want == "string" && n.Kind != String:
-			hint = "; write it in quotes"
-		case strings.HasPrefix(want, "list"):
-			hint = "; write it in brackets"
-		}
-		d.errs.add(n.Range, "'%s' expected type '%s', got unconvertible type '%s', value: '%s'%s", path, want, got, text, hint)
+	case n.Kind != Bool && n.Kind != Number && n.Kind != String:
+		d.errs.add(n.Range, "'%s' expected type '%s', got '%s'", path, want, n.Kind)
+	case secret || len(text) > maxQuoted:
+		d.errs.add(n.Range, "'%s' expected type '%s', got unconvertible type '%s'%s", path, want, n.Kind, mismatchHint(n, want))
 	default:
-		d.errs.add(n.Range, "'%s' expected type '%s', got '%s'", path, want, got)
+		d.errs.add(n.Range, "'%s' expected type '%s', got unconvertible type '%s', value: '%s'%s",
+			path, want, n.Kind, text, mismatchHint(n, want))
 	}
+}
+
+// mismatchHint says how to write the single value n as the wanted type, or returns "".
+func mismatchHint(n *Node, want string) string {
+	boolInQuotes := n.Kind == String && want == "bool" && (n.Text == "true" || n.Text == "false")
+	intInQuotes := n.Kind == String && want == "int" && validNumber(n.Text)
+	switch {
+	case boolInQuotes || intInQuotes:
+		return "; write it without quotes"
+	case want == "duration" && n.Kind == Number:
+		return fmt.Sprintf("; write it in quotes and with a unit, such as \"%ss\"", n.Text)
+	case want == "string" && n.Kind != String:
+		return "; write it in quotes"
+	case strings.HasPrefix(want, "list"):
+		return "; write it in brackets"
+	}
+	return ""
 }
 
 // Strings is a list of strings that also accepts a single string without brackets.
@@ -537,6 +549,9 @@ func (d *decoder) mapping(path string, n *Node, v reflect.Value) {
 			return
 		}
 		full := join(path, shown(f.Key))
+		if name, _, cut := strings.Cut(f.Key, ":"); cut && holdsSecret(path) { // a whole header as the key
+			full = join(path, shown(name))
+		}
 		key := reflect.ValueOf(f.Key).Convert(t.Key())
 		if d.body && v.MapIndex(key).IsValid() {
 			d.errs.add(f.KeyRange, "field %q is given twice", full)

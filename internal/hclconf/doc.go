@@ -4,6 +4,6 @@
 // rejects: quoted keys in blocks, commas or no separator between attributes, "k { }" for "k = { }", and literal "${" and "%{" in
 // strings. There are no variables, functions or expressions.
 //
-// Every error has a file, line and column, and all errors in an input are returned together. The package knows nothing about
-// specific configuration keys.
+// Every error has a file, line and column, and all errors in an input are returned together. An error quotes no value that
+// could be a secret. The package knows nothing about specific configuration keys.
 package hclconf

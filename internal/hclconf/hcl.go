@@ -74,7 +74,9 @@ type parser struct {
 	open  int  // brackets that are still open
 	ended bool // an unexpected EOF has already been reported
 	depth int
-	errs  *collector
+	// secret is set inside a field whose key can hold a secret.
+	secret bool
+	errs   *collector
 }
 
 func (o Options) parseTokens(name string, src, masked []byte) (*Node, error) {
@@ -200,6 +202,8 @@ func (p *parser) recover(open int) {
 // field reads "key = value", "key { ... }" or "key "label" { ... }".
 func (p *parser) field(into *object) bool {
 	var keys []Field
+	inSecret := p.secret
+	defer func() { p.secret = inSecret }()
 	for {
 		t := p.peek()
 		switch t.Type {
@@ -209,16 +213,17 @@ func (p *parser) field(into *object) bool {
 				return false
 			}
 			keys = append(keys, key)
+			p.secret = p.secret || holdsSecret(key.Key)
 			if ended := p.lineEnds(); ended {
 				if n := p.peek().Type; n != hclsyntax.TokenOBrace && n != hclsyntax.TokenEqual {
-					p.noValue(keys)
+					p.noValue(keys[0], inSecret)
 					return false
 				}
 			}
 			continue
 		case hclsyntax.TokenEqual, hclsyntax.TokenColon:
 			if len(keys) != 1 {
-				p.unexpectedKey(t, keys)
+				p.unexpectedKey(t, keys, inSecret)
 				return false
 			}
 			p.next()
@@ -239,7 +244,7 @@ func (p *parser) field(into *object) bool {
 			}
 			return ok
 		}
-		p.unexpectedKey(t, keys)
+		p.unexpectedKey(t, keys, inSecret)
 		return false
 	}
 }
@@ -254,17 +259,28 @@ func label(keys []Field, v *Node) Field {
 	return keys[0]
 }
 
-func (p *parser) noValue(keys []Field) {
-	k := keys[0]
+// noValue reports a key without a value. inSecret says that an enclosing key can hold a secret.
+func (p *parser) noValue(k Field, inSecret bool) {
+	if inSecret || !quotableKey(k.Key) {
+		p.errs.add(k.KeyRange, "this key has no value: write KEY = ... or KEY { ... }")
+		return
+	}
 	p.errs.add(k.KeyRange, "%q has no value: write %s = ... or %s { ... }", k.Key, k.Key, k.Key)
 }
 
-func (p *parser) unexpectedKey(t hclsyntax.Token, keys []Field) {
+// unexpectedKey reports the token t, which cannot follow keys.
+func (p *parser) unexpectedKey(t hclsyntax.Token, keys []Field, inSecret bool) {
+	assigns := t.Type == hclsyntax.TokenEqual || t.Type == hclsyntax.TokenColon
 	switch {
-	case len(keys) > 0 && t.Type != hclsyntax.TokenEqual && t.Type != hclsyntax.TokenColon:
-		p.errs.add(t.Range, "unexpected %s after %q: expected \"=\" or \"{\"", p.show(t), keys[len(keys)-1].Key)
+	case len(keys) > 0 && !assigns:
+		last := keys[len(keys)-1].Key
+		if inSecret || (p.secret && len(keys) > 1) || !quotableKey(last) {
+			p.noValue(keys[0], inSecret) // the last key is probably a value without its "="
+			return
+		}
+		p.errs.add(t.Range, "unexpected %s after %q: expected \"=\" or \"{\"", p.show(t), last)
 	case len(keys) > 1:
-		p.noValue(keys)
+		p.noValue(keys[0], inSecret)
 	default:
 		p.errs.add(t.Range, "unexpected %s where a key should stand", p.show(t))
 	}
@@ -272,17 +288,18 @@ func (p *parser) unexpectedKey(t hclsyntax.Token, keys []Field) {
 
 // show describes t for an error message.
 func (p *parser) show(t hclsyntax.Token) string {
+	text := p.text(t.Range.Start.Byte, t.Range.End.Byte)
 	switch t.Type {
 	case hclsyntax.TokenEOF:
 		return "end of file"
 	case hclsyntax.TokenNewline:
 		return "end of line"
+	case hclsyntax.TokenIdent, hclsyntax.TokenNumberLit, hclsyntax.TokenQuotedLit, hclsyntax.TokenStringLit:
+		if !p.mayQuote(text) {
+			return "text"
+		}
 	}
-	text := p.text(t.Range.Start.Byte, t.Range.End.Byte)
-	if len(text) > 20 {
-		text = text[:20]
-	}
-	return fmt.Sprintf("%q", text)
+	return fmt.Sprintf("%.20q", text)
 }
 
 func (p *parser) text(from, to int) string {
@@ -337,7 +354,7 @@ func (p *parser) value() (*Node, bool) {
 			p.next()
 			return &Node{Kind: Null, Range: t.Range}, true
 		default:
-			p.errs.add(t.Range, "%s is not a value: text needs double quotes", word)
+			p.errs.add(t.Range, "%s is not a value: text needs double quotes", p.describe(word))
 			return nil, false
 		}
 	}

@@ -144,15 +144,15 @@ func unindent(body, indent string) string {
 func (p *parser) number() (*Node, bool) {
 	first := p.next()
 	rng := first.Range
-	// The lexer splits "-5" and "0x1F"; adjacent tokens belong together.
+	// The lexer splits "-5", "0x1F" and a UUID without quotes; adjacent tokens belong together.
 	for t := p.raw(); t.Range.Start.Byte == rng.End.Byte &&
-		(t.Type == hclsyntax.TokenNumberLit || t.Type == hclsyntax.TokenIdent); t = p.raw() {
+		(t.Type == hclsyntax.TokenNumberLit || t.Type == hclsyntax.TokenIdent || t.Type == hclsyntax.TokenMinus); t = p.raw() {
 		rng.End = t.Range.End
 		p.pos++
 	}
 	text := p.text(rng.Start.Byte, rng.End.Byte)
 	if !validNumber(text) {
-		p.errs.add(rng, "%s is not a number; text (also durations such as \"10s\") needs double quotes", text)
+		p.errs.add(rng, "%s is not a number; text (also durations such as \"10s\") needs double quotes", p.describe(text))
 		return nil, false
 	}
 	return &Node{Kind: Number, Text: text, Range: rng}, true

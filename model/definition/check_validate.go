@@ -208,6 +208,9 @@ func isAlphanumeric(c byte) bool {
 
 func validHeader(header map[string][]string) error {
 	for name, values := range header {
+		if before, _, whole := strings.Cut(name, ":"); whole { // the rest may be a secret
+			return fault.Newf(fault.Invalid, "Header %q is followed by a colon: give only the name as the key, and the values as a list", before)
+		}
 		if !httpguts.ValidHeaderFieldName(name) {
 			return fault.Newf(fault.Invalid, "Header %q is not the name of an HTTP header: use letters, digits and hyphens", name)
 		}
