@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -25,12 +26,14 @@ type Config struct {
 	Keep     int           // number of rotated files to keep; 0 keeps all, negative keeps none
 }
 
-// File is a log file that rotates itself. It is safe for concurrent use.
+// File is a log file that rotates itself. If another program moves or deletes the file, the next write opens its path again. A File
+// is safe for concurrent use.
 type File struct {
 	cfg Config
 
 	mu      sync.Mutex
 	f       *os.File
+	opened  fs.FileInfo // identifies f
 	size    int64
 	started time.Time
 	closed  bool
@@ -58,8 +61,49 @@ func (l *File) open() error {
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	l.f, l.size, l.started = f, info.Size(), time.Now()
+	l.f, l.opened, l.size, l.started = f, info, info.Size(), time.Now()
+	if began := l.began(info); l.size > 0 && began.Before(l.started) {
+		l.started = began
+	}
 	return nil
+}
+
+// began returns the time at which the current file was begun, so that its age survives a restart. Without a time of creation, that
+// is the time of the last rotation, or else of the last write.
+func (l *File) began(info fs.FileInfo) time.Time {
+	at, known := created(l.cfg.Path)
+	if !known {
+		at = l.lastRotation()
+	}
+	if at.IsZero() || at.After(info.ModTime()) { // a copy of a file is created after its last write
+		return info.ModTime()
+	}
+	return at
+}
+
+// lastRotation returns the time in the name of the newest rotated file, or the zero time.
+func (l *File) lastRotation() time.Time {
+	old, err := l.rotated()
+	if err != nil || len(old) == 0 {
+		return time.Time{}
+	}
+	newest := strings.TrimSuffix(old[len(old)-1], filepath.Ext(l.cfg.Path))
+	stamp, err := strconv.ParseInt(newest[strings.LastIndexByte(newest, '-')+1:], 10, 64)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.Unix(0, stamp)
+}
+
+// follow opens the path again if it no longer leads to the open file, as after logrotate. If that fails, the moved file stays in
+// use, so that no line is lost.
+func (l *File) follow() {
+	if info, err := os.Stat(l.cfg.Path); err == nil && os.SameFile(info, l.opened) {
+		return
+	}
+	if moved := l.f; l.open() == nil {
+		_ = moved.Close() // every write has reported its own error
+	}
 }
 
 // Write appends p to the file, rotating first if necessary.
@@ -74,6 +118,7 @@ func (l *File) Write(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+	l.follow()
 	full := l.cfg.MaxBytes > 0 && l.size > 0 && l.size+int64(len(p)) > l.cfg.MaxBytes
 	old := l.cfg.MaxAge > 0 && time.Since(l.started) >= l.cfg.MaxAge && l.size > 0
 	if full || old {
@@ -111,20 +156,26 @@ func (l *File) rotate() error {
 	return errors.Join(l.prune(), l.open())
 }
 
-// prune removes the oldest files beyond Keep.
-func (l *File) prune() error {
-	if l.cfg.Keep == 0 {
-		return nil
-	}
+// rotated returns the paths of the rotated files, oldest first.
+func (l *File) rotated() ([]string, error) {
 	ext := filepath.Ext(l.cfg.Path)
 	// Only a full timestamp marks a rotated file: audit-2.log is not a copy of audit.log.
 	const stampDigits = 18 // at least
 	old, err := filepath.Glob(globQuote(strings.TrimSuffix(l.cfg.Path, ext)) +
 		"-" + strings.Repeat("[0-9]", stampDigits) + "*" + globQuote(ext))
+	slices.SortFunc(old, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b)) })
+	return old, err
+}
+
+// prune removes the oldest files beyond Keep.
+func (l *File) prune() error {
+	if l.cfg.Keep == 0 {
+		return nil
+	}
+	old, err := l.rotated()
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(old, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b)) })
 	var errs []error
 	for len(old) > max(l.cfg.Keep, 0) {
 		errs = append(errs, os.Remove(old[0]))
