@@ -13,7 +13,7 @@ import (
 //	hcl     the key's name, followed by any aliases
 //	doc     a one-line description for users
 //	ignored instead of doc, why the key changes nothing; the key is accepted with a warning
-//	always  with ignored, the value that gets no warning because it is in force: "true" or "any"
+//	always  with ignored, the value that gets no warning because it is in force: "true", "any" or "none"
 //	reload  "yes" if a change takes effect without a restart
 //	merge   "replace" on a list that a later source replaces instead of extending it
 //	later   the unimplemented feature that the key belongs to; the key is accepted
@@ -43,6 +43,7 @@ type file struct {
 	RaftSnapshotThreshold *int              `hcl:"raft_snapshot_threshold" doc:"number of new log entries that triggers a snapshot"`
 	RaftSnapshotInterval  *time.Duration    `hcl:"raft_snapshot_interval" doc:"how often to check whether a snapshot is due"`
 	RaftTrailingLogs      *int              `hcl:"raft_trailing_logs" doc:"number of log entries to retain after a snapshot"`
+	RaftPreVoteDisabled   *bool             `hcl:"raft_prevote_disabled" ignored:"servers always hold a pre-vote before an election"`
 	RaftLogStore          raftLogStoreFile  `hcl:"raft_logstore" later:"never" ignored:"the raft log store is not configurable and always verifies what it reads"`
 	Performance           performanceFile   `hcl:"performance" doc:"timing for raft, RPC and graceful leave"`
 	Limits                limitsFile        `hcl:"limits" doc:"limits on requests and connections"`
@@ -64,6 +65,8 @@ type file struct {
 	Ports             portsFile      `hcl:"ports" doc:"port numbers; -1 disables a listener"`
 	UnixSockets       unixSocketFile `hcl:"unix_sockets" doc:"ownership and permissions of Unix sockets"`
 	TranslateWANAddrs *bool          `hcl:"translate_wan_addrs" doc:"return WAN addresses for nodes and services in remote datacenters"`
+
+	TaggedAddresses map[string]string `hcl:"tagged_addresses" doc:"further addresses of this node, by tag; the advertised addresses keep their tags, such as lan and wan"`
 
 	// DNS.
 	DNS                dnsFile        `hcl:"dns_config" reload:"yes" doc:"DNS server settings"`
@@ -167,6 +170,7 @@ type performanceFile struct {
 	LeaveDrainTime       *time.Duration `hcl:"leave_drain_time" doc:"how long an agent keeps serving requests while it leaves"`
 	RaftMultiplier       *int           `hcl:"raft_multiplier" doc:"multiplier for raft timeouts, from 1 (fastest) to 10"`
 	RPCHoldTimeout       *time.Duration `hcl:"rpc_hold_timeout" doc:"how long a request waits for a leader"`
+	XDSLoadBalancing     *bool          `hcl:"enable_xds_load_balancing" later:"mesh" always:"none" ignored:"servers have no xDS streams to balance"`
 	GRPCKeepaliveEvery   *time.Duration `hcl:"grpc_keepalive_interval" later:"never" ignored:"active connections have their own, faster failure detection"`
 	GRPCKeepaliveTimeout *time.Duration `hcl:"grpc_keepalive_timeout" later:"never" ignored:"active connections have their own, faster failure detection"`
 }

@@ -315,12 +315,29 @@ func (r *resolver) operations(s *Settings) backend.Config {
 	return c
 }
 
+// taggedAddresses returns the node's tagged addresses: the advertised ones, and those of the key tagged_addresses.
+func (r *resolver) taggedAddresses(a *Addresses) map[string]string {
+	all := a.tagged()
+	for _, tag := range sorted(r.f.TaggedAddresses) {
+		key, given := "tagged_addresses."+tag, r.f.TaggedAddresses[tag]
+		switch advertised, taken := all[tag]; {
+		case !catalog.Printable(tag) || !catalog.Printable(given):
+			r.errorf(key, "tagged_addresses: the tag %q or its address contains a control character: remove it", tag)
+		case !taken:
+			all[tag] = given
+		case given != advertised:
+			r.warnf(key, "%s has no effect, because the agent advertises %s under this tag: set advertise_addr or advertise_addr_wan", key, advertised)
+		}
+	}
+	return all
+}
+
 // agent builds the configuration for managing the agent's local services and checks.
 func (r *resolver) agent(s *Settings) agent.Config {
 	f := r.f
 	c := agent.DefaultConfig()
 	c.NodeName, c.Datacenter, c.NodeMeta, c.Locality = s.Node.Name, s.Node.Datacenter, s.Node.Meta, s.Node.Locality
-	c.Address, c.TaggedAddresses = s.Addresses.AdvertiseLAN.String(), s.Addresses.tagged()
+	c.Address, c.TaggedAddresses = s.Addresses.AdvertiseLAN.String(), r.taggedAddresses(&s.Addresses)
 	c.Version, c.DataDir = version.Version, s.Paths.DataDir
 	c.EnableScriptChecks, c.EnableLocalScriptChecks = value(f.EnableScriptChecks),
 		value(f.EnableScriptChecks) || value(f.EnableLocalScriptChecks)

@@ -60,6 +60,14 @@ func TestTolerated(t *testing.T) {
 		}},
 		{`raft_protocol = 2`, "1:1: raft_protocol = 2 has no effect", func(s *Settings) bool { return s.Raft.Multiplier == 1 }},
 		{`raft_boltdb { no_freelist_sync = true }`, "1:1: raft_boltdb has no effect", nil},
+		{`raft_prevote_disabled = true`, "1:1: raft_prevote_disabled has no effect", nil},
+		{`performance { enable_xds_load_balancing = false }`, "1:15: performance.enable_xds_load_balancing has no effect", nil},
+		{`tagged_addresses { mgmt = "10.7.0.1", lan = "127.0.0.1" }`, "", func(s *Settings) bool {
+			return s.Agent.TaggedAddresses["mgmt"] == "10.7.0.1" && s.Agent.TaggedAddresses["wan"] == "127.0.0.1"
+		}},
+		{`tagged_addresses { lan = "10.7.0.1" }`, "1:20: tagged_addresses.lan has no effect", func(s *Settings) bool {
+			return s.Agent.TaggedAddresses["lan"] == "127.0.0.1"
+		}},
 		{`partition = "default" segment = ""`, "", nil},
 		{`service { name = "a" check { script = "" ttl = "1s" } }`, "", nil},
 		{`use_streaming_backend = false`, "1:1: use_streaming_backend has no effect: servers always stream changes to agents", nil},
