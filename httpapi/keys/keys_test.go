@@ -173,6 +173,7 @@ func TestAsked(t *testing.T) {
 		{"GET", "/v1/kv/k", "", &rpc.KeyGetRequest{ReadOptions: read, Key: "k"}},
 		{"GET", "/v1/kv/k?recurse", "", &rpc.KeyListRequest{ReadOptions: read, Prefix: "k"}},
 		{"GET", "/v1/kv/?keys&separator=/", "", &rpc.KeyListRequest{ReadOptions: read, Separator: "/"}},
+		{"GET", "/v1/kv/?keys&seperator=/", "", &rpc.KeyListRequest{ReadOptions: read, Separator: "/"}},
 
 		{"PUT", "/v1/session/create", "", create(func(*kv.Session) {})},
 		{"PUT", "/v1/session/create", "{}", create(func(*kv.Session) {})},

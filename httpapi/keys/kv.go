@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -39,7 +40,8 @@ func (s keyAPI) get(w http.ResponseWriter, r *http.Request, key string) (any, er
 		return nil, err
 	}
 	if edge.Has(r, "keys") {
-		return s.names(w, r, &rpc.KeyListRequest{ReadOptions: opts, Prefix: key, Separator: edge.Parameter(r, "separator")})
+		separator := cmp.Or(edge.Parameter(r, "separator"), edge.Parameter(r, "seperator")) // Consul still accepts its old spelling
+		return s.names(w, r, &rpc.KeyListRequest{ReadOptions: opts, Prefix: key, Separator: separator})
 	}
 	var out *rpc.EntriesReply
 	if edge.Has(r, "recurse") {
