@@ -59,7 +59,7 @@ func (s *Ops) admitRules(p *acl.Policy) (warnings warning.List, err error) {
 		return nil, fault.Newf(fault.Conflict, "a server may run a release before 0.3.0, which cannot parse the rules of policy %q: "+
 			"upgrade all servers first, or write the rules in lower case, without unknown keys, repeated names and trailing commas", p.Name)
 	}
-	for _, w := range rules.Warnings {
+	for _, w := range append(rules.Warnings, rules.Doubtful()...) {
 		warnings.Addf("policy %q: %s", p.Name, w)
 	}
 	return warnings, err

@@ -37,6 +37,15 @@ func TestConfigEntryWarnings(t *testing.T) {
 	}
 }
 
+func TestDoubtfulRuleWarns(t *testing.T) {
+	s := servertest.OpenPrimary(t, servertest.Master)
+	set := acl.Policy{Name: "p", Rules: `key "shop/secret/*" { policy = "deny" }`}
+	out := servertest.Do(t, s, rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: set})
+	if len(out.Warnings) != 1 || !strings.Contains(string(out.Warnings[0]), `key_prefix "shop/secret/"`) {
+		t.Errorf("warnings %q, want one that advises key_prefix", out.Warnings)
+	}
+}
+
 func TestLenientRulesBesideEarlierRelease(t *testing.T) {
 	cfg := store.DefaultConfig()
 	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
