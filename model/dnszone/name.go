@@ -32,6 +32,12 @@ func ParseName(text string) (string, error) {
 	return catalog.Fold(name), nil
 }
 
+// ReverseName returns the name of the PTR record of an IP address, or "" if text is not an address.
+func ReverseName(text string) string {
+	name, _ := dns.ReverseAddr(text) // "" on error
+	return name
+}
+
 // Display returns a name without its final dot, for messages and lists.
 func Display(name string) string {
 	if name == "." {

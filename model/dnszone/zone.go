@@ -62,8 +62,10 @@ func (z *Zone) HasName(name string) bool {
 	return slices.ContainsFunc(z.At(name), z.counts)
 }
 
-// counts reports whether s is anything but the SOA or NS set of the apex, which every zone has.
-func (z *Zone) counts(s *Set) bool { return s.Name != z.Name || (s.Type != SOA && s.Type != NS) }
+// CountsIn reports whether s counts among the records of the given zone. The zone's own SOA and NS records do not.
+func (s *Set) CountsIn(zone string) bool { return s.Name != zone || (s.Type != SOA && s.Type != NS) }
+
+func (z *Zone) counts(s *Set) bool { return s.CountsIn(z.Name) }
 
 // Size returns the sum of Set.Size.
 func (z *Zone) Size() int { return z.bytes }

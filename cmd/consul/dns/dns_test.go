@@ -157,6 +157,12 @@ func TestImportAndExport(t *testing.T) {
 	s.run(0, "zone delete -yes consul")
 	s.run(0, "zone import -yes consul "+s.file(exported), "now has 1 record")
 
+	s.stdin = "$TTL 1h\n@ SOA ns.example. admin.example. 1 2h 1h 2w 300\n@ NS ns.example.\n1 PTR a.example.\n2 PTR b.example."
+	s.run(0, "zone import -yes 0.9.10.in-addr.arpa -", "creates it with 2 records", "SOA or NS", "now has 2 records")
+	s.run(0, "record set 10.9.0.40 PTR printer.example", "40.0.9.10.in-addr.arpa PTR: 1 record written")
+	s.run(0, "record list 10.9.0.40", "printer.example")
+	s.run(0, "record delete 10.9.0.40 ptr", "deleted from DNS zone 0.9.10.in-addr.arpa")
+
 	// Only a server knows the domain, and refuses the last part.
 	n := harness.Size(5000, dnszone.MaxZoneRecords)
 	large := fmt.Sprintf("$GENERATE 2-%d h$ A 10.0.0.1\n", n)

@@ -61,7 +61,7 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 			return err
 		}
 		name := dnszone.Display(f.Zone)
-		showPlan(c, name, plan, index == 0, *dry)
+		showPlan(c, f.Zone, plan, index == 0, *dry)
 		dryrun.Warn(c, importRisks(f.Zone, index == 0, have, plan))
 		switch {
 		case len(plan.Differences) == 0:
@@ -94,7 +94,7 @@ func importRisks(zone string, create bool, have []*dnszone.Set, plan *zonefile.P
 		return preview.Hiding(zone, dnszone.Settings{})
 	}
 	size := func(s *dnszone.Set) int {
-		if s == nil || s.Generated {
+		if s == nil || s.Generated || !s.CountsIn(zone) {
 			return 0
 		}
 		return len(s.Data)
@@ -171,8 +171,10 @@ func (a agent) current(zone string) (index uint64, sets []*dnszone.Set, err erro
 	return l.Zone.ModifyIndex, sets, nil
 }
 
-func showPlan(c *command.Command, zone string, plan *zonefile.Plan, create, whole bool) {
-	var added, deleted int
+// showPlan prints the differences and their sum. It counts records as the zone does, without the zone's own SOA and NS records.
+func showPlan(c *command.Command, apex string, plan *zonefile.Plan, create, whole bool) {
+	zone := dnszone.Display(apex)
+	var added, deleted, lines int
 	show := func(sign string, count *int, s, other *dnszone.Set) {
 		if s == nil {
 			return
@@ -185,7 +187,10 @@ func showPlan(c *command.Command, zone string, plan *zonefile.Plan, create, whol
 			if other != nil && other.TTL == s.TTL && slices.ContainsFunc(other.Data, func(o dnszone.Data) bool { return slices.Equal(o, d) }) {
 				continue
 			}
-			if *count++; whole || added+deleted <= shownLines {
+			if s.CountsIn(apex) {
+				*count++
+			}
+			if lines++; whole || lines <= shownLines {
 				c.Say("%s %s %s%s", sign, s.Key(), s.Type.Text(d), ttl)
 			}
 		}
@@ -194,7 +199,7 @@ func showPlan(c *command.Command, zone string, plan *zonefile.Plan, create, whol
 		show("-", &deleted, d.Old, d.New)
 		show("+", &added, d.New, d.Old)
 	}
-	if more := added + deleted - shownLines; more > 0 && !whole {
+	if more := lines - shownLines; more > 0 && !whole {
 		c.Say("... and %d more, which -dry-run shows.", more)
 	}
 	switch {
@@ -204,6 +209,9 @@ func showPlan(c *command.Command, zone string, plan *zonefile.Plan, create, whol
 		c.Say("DNS zone %s matches the file. There is nothing to change.", zone)
 	default:
 		c.Say("The import adds %s to DNS zone %s, and deletes %d.", records(added), zone, deleted)
+	}
+	if lines > added+deleted {
+		c.Say("It also writes the zone's own SOA or NS data, which is not counted.")
 	}
 	if plan.Kept > 0 {
 		c.Say(`It keeps %s of type ALIAS or for one datacenter that the file lacks. "consul dns record delete" deletes such records.`,

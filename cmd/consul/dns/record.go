@@ -22,7 +22,8 @@ func recordSetCommand(a *command.App) *command.Command {
 	return changeCommand(dnszone.VerbSet, a.New("consul dns record set [options] NAME TYPE DATA...", "Sets the records of a name and type",
 		`Replaces the records of a name and type, in the closest DNS zone above the name. Each
 DATA is one record, written as in a zone file. All names are fully qualified. The text of
-a TXT record needs no quotes of its own. It needs dns_zone:write.
+a TXT record needs no quotes of its own. The NAME of a PTR record may be an IP address.
+It needs dns_zone:write.
 
     $ consul dns record set -ttl=5m printer.corp.example A 10.0.0.40 10.0.0.41
     $ consul dns record set db.corp.example ALIAS primary.postgres.service.consul
@@ -76,9 +77,17 @@ func changeCommand(verb dnszone.Verb, c *command.Command) *command.Command {
 	})
 }
 
+// ownerOf returns the NAME in NAME [TYPE...]. An IP address stands for its reverse name, unless TYPE is another type than PTR.
+func ownerOf(args []string) string {
+	if len(args) > 1 && !strings.EqualFold(args[1], "PTR") {
+		return args[0]
+	}
+	return cmp.Or(dnszone.ReverseName(args[0]), args[0])
+}
+
 // parseRecord parses NAME [TYPE [DATA...]].
 func parseRecord(r *dnszone.Record, args []string) (err error) {
-	if r.Name, err = dnszone.ParseName(args[0]); err != nil || len(args) == 1 {
+	if r.Name, err = dnszone.ParseName(ownerOf(args)); err != nil || len(args) == 1 {
 		return err
 	}
 	if r.Type, err = dnszone.ParseType(args[1]); err != nil {
@@ -185,7 +194,7 @@ func (a agent) listRecords(args []string) (all []dnszone.Record, err error) {
 		err = a.get(zonesPath, nil, &zones)
 	} else {
 		var l dnszone.Listing
-		q.Set("name", args[0])
+		q.Set("name", ownerOf(args))
 		err = a.get(recordsPath, q, &l)
 		if name, _ := dnszone.ParseName(args[0]); err != nil || dnszone.Display(name) != l.Zone.Name { // the agent has checked the name
 			return l.Records, err

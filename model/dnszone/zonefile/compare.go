@@ -75,7 +75,7 @@ func (f *File) covers(s *dnszone.Set) bool {
 	case special(s.Type, s.Datacenter):
 		return false
 	case f.Format == Zone:
-		return s.Name != f.Zone || (s.Type != dnszone.SOA && s.Type != dnszone.NS)
+		return s.CountsIn(f.Zone)
 	case isReverse(f.Zone):
 		return s.Type == ptr
 	}

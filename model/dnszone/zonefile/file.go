@@ -83,7 +83,10 @@ func Read(zone string, src Source) (*File, error) {
 	if f.Format == Hosts {
 		err = f.readHosts(src.Name, src.Text)
 	} else {
-		err = (&parser{File: f, include: src.Include}).read(src.Name, src.Text, scope{origin: zone})
+		p := &parser{File: f, include: src.Include}
+		if err = p.read(src.Name, src.Text, scope{origin: zone}); err == nil {
+			p.checkTargets()
+		}
 	}
 	if err == nil && len(f.Entries) == 0 {
 		err = fmt.Errorf("%s has no record for DNS zone %s: check the names of both", src.Name, dnszone.Display(zone))

@@ -68,3 +68,19 @@ func TestBytesAreCountedWhileReading(t *testing.T) {
 
 // skipped makes many records that a zone does not store.
 const skipped = "$GENERATE 1-100000 a NSEC b A"
+
+func TestSlips(t *testing.T) {
+	const dot, curly = "lacks the final dot", "curly quotes"
+	for text, want := range map[string]string{
+		"@ MX 10 mail.Corp.example": dot, "www CNAME ghs.hosting.example": dot, "* A 10.0.0.1\n_a._tcp SRV 1 1 1 b.corp.example": dot,
+		"db ALIAS db.service.consul": dot, "$GENERATE 1-2 h$ CNAME h$.other.example": dot,
+		"@ TXT “v=spf1 mx -all”": curly, "@ TXT ‘a’": curly,
+		"@ MX 10 mail.corp.example.": "", "@ MX 10 mail": "", "www CNAME web.fra\nweb.fra A 10.0.0.1": "", "@ MX 0 .": "",
+		"www CNAME a.sub\nsub NS ns.example.": "", "www CNAME a.apps\n*.apps A 10.0.0.1": "", `@ TXT "say “hi”"`: "",
+	} {
+		f, err := read(corp, text)
+		if got := strings.Join(f.Warnings(), "|"); err != nil || !strings.Contains(got, want) || (want == "") != (got == "") {
+			t.Errorf("reading %q gave the warnings %q and %v, want %q", text, got, err, want)
+		}
+	}
+}

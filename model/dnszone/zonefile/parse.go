@@ -27,6 +27,7 @@ type parser struct {
 	text     int     // how many bytes were read and generated
 	ttl      *uint32 // used for records that give no TTL
 	fixed    bool    // ttl is a fixed default, as from $TTL, rather than the previous record's TTL
+	targets  []relativeTarget
 }
 
 // scope is the parser state that an included file inherits. The included file's changes to it do not affect the including file.
@@ -169,6 +170,7 @@ func (p *parser) record(at Place, st statement, in *scope) (err error) {
 		return dnszone.Refuse(&e.Set, "%v", err)
 	}
 	e.Data = []dnszone.Data{d}
+	p.noteSlips(e, words, in.origin)
 	switch soa, isSOA := soaOf(&e.Set); {
 	case ttl != nil && !p.fixed && !st.marked:
 		p.ttl = ttl
