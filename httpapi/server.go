@@ -38,6 +38,7 @@ import (
 	"consul.internal/steer"
 	"consul.internal/view/datacenters"
 	"go.uber.org/zap"
+	"golang.org/x/net/http2"
 )
 
 type Deps struct {
@@ -143,7 +144,13 @@ func New(cfg Config, deps Deps) (*Server, error) {
 
 // Open starts serving on all configured addresses. On error, it leaves no listener open.
 func (s *Server) Open(ctx context.Context) error {
-	cfg := s.config()
+	cfg, handler := s.config(), s.Handler()
+	plainTimeout, secureTimeout := cfg.headerTimeouts()
+	plain := s.newHTTP(ctx, handler, plainTimeout)
+	secure, err := s.newHTTPS(ctx, handler, secureTimeout)
+	if err != nil {
+		return fmt.Errorf("could not set up HTTP/2 for ports.https: %w", err)
+	}
 	listeners, err := listen(ctx, cfg)
 	if err != nil {
 		for _, open := range listeners {
@@ -154,9 +161,6 @@ func (s *Server) Open(ctx context.Context) error {
 	for _, l := range listeners {
 		s.addrs = append(s.addrs, l.Addr())
 	}
-	handler := s.Handler()
-	plainTimeout, secureTimeout := cfg.headerTimeouts()
-	plain, secure := s.newHTTP(ctx, handler, plainTimeout), s.newHTTP(ctx, handler, secureTimeout)
 	s.http = []*http.Server{plain, secure}
 	for i, l := range listeners {
 		on := plain
@@ -188,6 +192,13 @@ func (s *Server) newHTTP(ctx context.Context, handler http.Handler, begin time.D
 		ConnContext: s.withConn,
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 	}
+}
+
+// newHTTPS is like newHTTP, and adds the HTTP/2 server of x/net.
+func (s *Server) newHTTPS(ctx context.Context, handler http.Handler, begin time.Duration) (*http.Server, error) {
+	server := s.newHTTP(ctx, handler, begin)
+	//lint:ignore SA1019 the copy of this server in Go 1.26 lacks fixes that the module has
+	return server, http2.ConfigureServer(server, nil)
 }
 
 // track is the http.Server.ConnState hook.
