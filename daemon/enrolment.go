@@ -15,6 +15,7 @@ import (
 	"consul.internal/federation/border"
 	"consul.internal/gossip"
 	"consul.internal/httpapi"
+	"consul.internal/internal/durable"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/trust"
@@ -56,16 +57,18 @@ func (d *Daemon) loadIdentity() (err error) {
 }
 
 // saveLocalSecret saves this run's secret for root's commands, along with the addresses to which they may send it.
-func (d *Daemon) saveLocalSecret(listeners []net.Addr) {
+func (d *Daemon) saveLocalSecret(ctx context.Context, listeners []net.Addr) {
 	if d.keeper == nil {
 		return
 	}
 	for _, addr := range listeners {
 		d.localSecret.Addresses = append(d.localSecret.Addresses, addr.String())
 	}
-	if err := d.localSecret.Save(d.identityDir); err != nil {
-		d.log.Warn("could not save the local secret, so root's commands have only the rights of their token; "+
-			"check the disk and the permissions of identity_dir, and restart the agent", zap.Error(err))
+	save := func() error { return d.localSecret.Save(d.identityDir) }
+	if err := save(); err != nil {
+		d.log.Warn("could not save the local secret, so root's commands have only the rights of their token; retrying. "+
+			"Check the disk and the permissions of identity_dir", zap.Error(err))
+		d.wg.Go(func() { durable.Retry(ctx, save) })
 	}
 }
 
@@ -82,27 +85,33 @@ func (d *Daemon) applyIdentity(id *trust.Identity, certificates *tlsx.Identity) 
 
 // followSecrets applies each new identity's secrets until ctx is done. A change of a token may wait for the primary datacenter, so
 // it must not happen in applyIdentity, where it would hold up revocations.
+//
+// It also renews the file "token" of "consul enroll -dir". The package's agent cannot write root's file, so root's commands renew
+// that themselves.
 func (d *Daemon) followSecrets(ctx context.Context) {
+	path, failing := identity.TokenFileBeside(d.identityDir), false
 	for {
 		select {
 		case <-d.identityChanged:
 			d.applySecrets(d.keeper.State().Identity)
+		case <-durable.RetryTimer(failing):
 		case <-ctx.Done():
 			return
 		}
+		err := identity.RenewTokenFile(path, d.keeper.State().Identity)
+		if err != nil && !failing {
+			d.log.Warn("could not write the machine's new read-only token; retrying. Check the disk and the permissions",
+				zap.String("file", path), zap.Error(err))
+		}
+		failing = err != nil
 	}
 }
 
-// applySecrets makes the agent use the current secrets of the machine's tokens. It also renews the file "token" of "consul enroll -dir".
-// The package's agent cannot write root's file, so root's commands renew that themselves.
+// applySecrets makes the agent use the current secrets of the machine's tokens.
 func (d *Daemon) applySecrets(id *trust.Identity) {
 	first, now := id.Derived(), id.Secrets()
 	renewed := map[string]string{first.Agent: now.Agent, first.DNS: now.DNS, first.ReadOnly: now.ReadOnly, first.Replication: now.Replication}
 	d.tokens.Renew(renewed)
-	path := identity.TokenFileBeside(d.identityDir)
-	if err := identity.RenewTokenFile(path, id); err != nil {
-		d.log.Warn("could not write the machine's new read-only token; check the permissions", zap.String("file", path), zap.Error(err))
-	}
 }
 
 // ownTokens returns the configured tokens.

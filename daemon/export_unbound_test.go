@@ -27,7 +27,7 @@ func (d *Daemon) Unbound(ctx context.Context) (dnsserver.Direct, http.Handler, e
 	if err != nil {
 		return dnsserver.Direct{}, nil, err
 	}
-	d.saveLocalSecret(nil)
+	d.saveLocalSecret(life, nil)
 	return dnsserver.NewDirect(d.dns), api.Handler(), nil
 }
 

@@ -79,7 +79,7 @@ func (d *Daemon) openHTTP(ctx context.Context) error {
 		defer cancel()
 		return d.http.Close(ctx)
 	})
-	d.saveLocalSecret(d.http.Addrs())
+	d.saveLocalSecret(ctx, d.http.Addrs())
 	for i, a := range d.http.Addrs() {
 		protocol := "http"
 		if i >= len(d.http.Addrs())-len(cfg.SecureAddrs) {

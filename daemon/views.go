@@ -163,6 +163,7 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 	if d.settings.ACL.Enabled {
 		owner := v.saved.ZonesOwner(d.settings.Node.Datacenter)
 		d.tokens.TrackLoss(d.settings.Paths.DataDir, owner != "" && owner != tokens.Owner(""))
+		d.wg.Go(func() { d.tokens.RetrySaves(ctx) })
 	}
 	copies := saved.FullConfig(filepath.Join(dir, "copies"), d.settings.FullCopy.Bytes)
 	if d.settings.FullCopy.Bytes == 0 {

@@ -61,20 +61,23 @@ func (f *failedFile) save(data []byte) (err error) {
 
 // keepFailed saves the failed members whenever another member's state changes, until the pool closes.
 func (p *Pool) keepFailed() {
-	for {
+	for failing := false; ; {
 		select {
 		case <-p.failed.due:
+		case <-durable.RetryTimer(failing):
 		case <-p.ctx.Done():
 			if len(p.failed.due) == 0 {
 				return
 			}
 			continue
 		}
-		if err := p.failed.save(p.failedLines()); err != nil {
+		err := p.failed.save(p.failedLines())
+		if err != nil && !failing {
 			p.log.Warn("serf: could not save the failed members; after a restart this agent may need retry_join or "+
 				`"consul join" to find its pool: check the file's disk and permissions`,
 				zap.String("file", p.cfg.FailedPath), zap.Error(err))
 		}
+		failing = err != nil
 	}
 }
 

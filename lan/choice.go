@@ -81,6 +81,7 @@ type clusterChooser struct {
 	current clusterChoice
 	before  clusterChoice // the choice before the last switch
 	changed time.Time
+	unsaved bool // the last write has failed
 }
 
 // newClusterChooser loads the choice from a data directory, which may be "".
@@ -123,12 +124,14 @@ func (c *clusterChooser) choose(servers []Server) string {
 	if was.ID != "" && was.ID != c.current.ID {
 		c.log.Info("this agent now uses the servers of another raft cluster", zap.String("was", was.ID), zap.String("is", c.current.ID))
 	}
-	if c.path != "" && !reflect.DeepEqual(was, c.current) {
+	if c.path != "" && (c.unsaved || !reflect.DeepEqual(was, c.current)) {
 		data, _ := json.Marshal(c.current) // strings cannot fail
-		if err := durable.WriteFile(c.path, data); err != nil {
+		err := durable.WriteFile(c.path, data)
+		if err != nil && !c.unsaved {
 			c.log.Warn("could not save which raft cluster this agent uses; it chooses again at its next start",
 				zap.String("file", c.path), zap.Error(err))
 		}
+		c.unsaved = err != nil
 	}
 	return c.current.ID
 }

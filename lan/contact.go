@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/durable"
 	"consul.internal/internal/notify"
 	"go.uber.org/zap"
 )
@@ -122,7 +123,7 @@ func (l *ServerList) KeepContacts(ctx context.Context, changed func()) {
 		if ctx.Err() != nil {
 			return
 		}
-		if l.recordContacts(due, answers) || l.anyLeaving() {
+		if l.recordContacts(due, answers) || l.anyLeaving() || l.unsaved() {
 			changed()
 		}
 		var again <-chan time.Time
@@ -131,6 +132,7 @@ func (l *ServerList) KeepContacts(ctx context.Context, changed func()) {
 		}
 		select {
 		case <-again:
+		case <-durable.RetryTimer(l.unsaved()):
 		case <-l.wake:
 		case <-ctx.Done():
 			return

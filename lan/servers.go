@@ -70,12 +70,16 @@ func (l *ServerList) Refresh() (usable []Server, found bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	servers := l.withContacts(withoutFormerNames(l.pool.Servers()))
+	failing := l.unsavedLocked()
 	l.saveServers(servers)
 	now := map[string]Server{}
 	for _, sv := range servers {
 		now[sv.ID] = sv
 	}
 	usable = l.withoutForeign(servers)
+	if !failing && l.unsavedLocked() {
+		l.wakeContacts() // KeepContacts repeats the write
+	}
 	before := *l.servers.Swap(&now)
 	for id, sv := range now {
 		old, known := before[id]

@@ -22,8 +22,9 @@ const joinWait = 2 * time.Second
 // serversFile persists the datacenter's servers, so that a restarted agent finds them even if gossip is blocked. It is guarded by
 // ServerList.mu.
 type serversFile struct {
-	path  string // empty without a data directory, and after a leave
-	saved []byte
+	path   string // empty without a data directory, and after a leave
+	saved  []byte
+	failed bool // saved is not on the disk
 }
 
 // loadContacts creates a contact for each server saved in servers.json.
@@ -82,14 +83,27 @@ func (l *ServerList) saveServers(servers []Server) {
 		list = append(list, sv)
 	}
 	data, _ := json.Marshal(list) // a Server always marshals
-	if bytes.Equal(data, l.file.saved) || (list == nil && l.file.saved == nil) {
+	if (bytes.Equal(data, l.file.saved) && !l.file.failed) || (list == nil && l.file.saved == nil) {
 		return
 	}
 	l.file.saved = data
-	if err := durable.WriteFile(l.file.path, data); err != nil {
+	err := durable.WriteFile(l.file.path, data)
+	if err != nil && !l.file.failed {
 		l.log.Warn("could not save the list of servers; after a restart this agent finds them by gossip",
 			zap.String("file", l.file.path), zap.Error(err))
 	}
+	l.file.failed = err != nil
+}
+
+// unsaved reports whether the next Refresh must repeat a failed write.
+func (l *ServerList) unsaved() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.unsavedLocked()
+}
+
+func (l *ServerList) unsavedLocked() bool {
+	return (l.file.failed && l.file.path != "") || (l.chooser != nil && l.chooser.unsaved)
 }
 
 // Forget deletes the saved lists of servers and failed members, so that an agent that has left does not rejoin automatically.

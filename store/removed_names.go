@@ -43,6 +43,7 @@ func (s *Store) saveRemovals() {
 	for {
 		select {
 		case <-removals.Changed():
+		case <-durable.RetryTimer(failing):
 		case <-s.stopped:
 			select {
 			case <-removals.Changed():

@@ -72,7 +72,7 @@ func (p *Pool) remember(renewAfter time.Duration) {
 	p.remembering.Lock()
 	defer p.remembering.Unlock()
 	p.known.update(p.AgentPool.Members(), p.removed.has, renewAfter)
-	err := errors.Join(p.updateChoices(), p.known.save())
+	err := errors.Join(p.updateChoices(), p.known.save(), p.removed.retrySave())
 	p.setPaths()
 	if err != nil && !p.saveFailed {
 		p.deps.Logger.Error("could not save the servers of the other datacenters; a restart may forget those that cannot be reached: "+

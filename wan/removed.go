@@ -7,12 +7,10 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
-	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
 )
 
@@ -27,10 +25,11 @@ type mark struct {
 type removedDatacenters struct {
 	path string
 
-	mu    sync.Mutex
-	marks map[string]mark
-	joins int             // number of operator-initiated joins in progress
-	met   map[string]bool // removed datacenters encountered during operator-initiated joins
+	mu      sync.Mutex
+	marks   map[string]mark
+	unsaved bool            // the last write has failed
+	joins   int             // number of operator-initiated joins in progress
+	met     map[string]bool // removed datacenters encountered during operator-initiated joins
 }
 
 func newRemovedDatacenters(path string) *removedDatacenters {
@@ -64,14 +63,19 @@ func (f *removedDatacenters) save() error {
 	if f.path == "" {
 		return nil
 	}
-	data, err := json.Marshal(f.marks)
-	if err != nil {
-		return err
+	err := writeJSON(f.path, f.marks)
+	f.unsaved = err != nil
+	return err
+}
+
+// retrySave repeats a failed write.
+func (f *removedDatacenters) retrySave() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.unsaved {
+		return nil
 	}
-	if err := durable.MkdirAll(filepath.Dir(f.path)); err != nil {
-		return err
-	}
-	return durable.WriteFile(f.path, data)
+	return f.save()
 }
 
 // admits reports whether servers of a datacenter may be members.

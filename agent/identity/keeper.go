@@ -14,7 +14,10 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/audit"
+	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
+	"consul.internal/internal/sleep"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
@@ -63,6 +66,7 @@ type Keeper struct {
 	failures     failures
 	beacons      chan []byte
 	tokenRefused chan struct{}
+	saveFailed   chan struct{}
 	skew         atomic.Pointer[skew]
 
 	mu       sync.Mutex // serializes changes, and guards the fields below
@@ -108,7 +112,8 @@ func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity
 		return nil, err
 	}
 	k := &Keeper{
-		dir: dir, log: log, apply: apply, refusals: map[string]string{}, beacons: make(chan []byte, 1), tokenRefused: make(chan struct{}, 1),
+		dir: dir, log: log, apply: apply, refusals: map[string]string{},
+		beacons: make(chan []byte, 1), tokenRefused: make(chan struct{}, 1), saveFailed: make(chan struct{}, 1),
 	}
 	if err := k.publish(id); err != nil {
 		return nil, err
@@ -125,6 +130,7 @@ func (k *Keeper) Open(ctx context.Context, deps Deps) {
 	k.setAppends(true)
 	k.open.Store(true)
 	ctx, k.cancel = context.WithCancel(ctx)
+	k.wg.Go(func() { k.retrySaves(ctx) })
 	if self := k.State().Self; self.Server {
 		k.wg.Go(func() { k.runServer(ctx) })
 	} else {
@@ -143,12 +149,12 @@ func (k *Keeper) Close() error {
 }
 
 // setAppends turns the journal on or off. It first moves the records of an existing journal into File, so that release 0.4.0
-// finds them there, and so that no record follows a line that a crash has cut short.
+// finds them there, and so that no record follows a line that a crash has cut short. It also repeats a failed save.
 func (k *Keeper) setAppends(appends bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.appends = appends
-	if _, err := os.Lstat(filepath.Join(k.dir, Journal)); err == nil {
+	if _, err := os.Lstat(filepath.Join(k.dir, Journal)); err == nil || k.unsaved {
 		k.save(k.State().Identity)
 	}
 }
@@ -214,7 +220,23 @@ func (k *Keeper) save(id *trust.Identity) {
 	if err != nil && !k.unsaved {
 		k.log.Error("could not save this machine's identity; retrying. Check the disk and the permissions of identity_dir", zap.Error(err))
 	}
-	k.unsaved = err != nil
+	if k.unsaved = err != nil; k.unsaved {
+		notify.Signal(k.saveFailed)
+	}
+}
+
+// retrySaves repeats each failed save, until ctx is done.
+func (k *Keeper) retrySaves(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-k.saveFailed:
+		}
+		if sleep.For(ctx, durable.RetryPause) {
+			k.change(func(*trust.Identity) {})
+		}
+	}
 }
 
 func (k *Keeper) publish(id *trust.Identity) error {

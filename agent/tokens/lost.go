@@ -1,6 +1,7 @@
 package tokens
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/notify"
 )
 
 // This file detects that the agent has lost its token for DNS queries, as happens at a restart if the token was set by a command. The
@@ -28,7 +30,7 @@ func (t *Store) TrackLoss(dataDir string, hadOne bool) {
 	defer t.noteTokens()
 	t.hadMu.Lock()
 	defer t.hadMu.Unlock()
-	t.hadPath, t.had.Default = filepath.Join(dataDir, hadFile), hadOne
+	t.hadPath, t.had.Default, t.hadFailed = filepath.Join(dataDir, hadFile), hadOne, make(chan struct{}, 1)
 	text, err := os.ReadFile(t.hadPath)
 	if err == nil {
 		err = json.Unmarshal(text, &t.had)
@@ -60,13 +62,36 @@ func (t *Store) noteTokens() {
 	if had == t.had && t.hadSaved {
 		return
 	}
-	t.had, t.hadSaved = had, true
-	text, err := json.Marshal(had)
+	t.had = had
+	if err := t.saveHad(); err != nil {
+		notify.Signal(t.hadFailed)
+		t.log.Warn("could not save the list of tokens that this agent has used; "+
+			"check the disk", zap.String("file", t.hadPath), zap.Error(err))
+	}
+}
+
+// saveHad writes hadFile. The caller holds t.hadMu.
+func (t *Store) saveHad() error {
+	text, err := json.Marshal(t.had)
 	if err == nil {
 		err = durable.WriteFile(t.hadPath, append(text, '\n'))
 	}
-	if err != nil {
-		t.log.Warn("could not save the list of tokens that this agent has used; "+
-			"check the disk", zap.String("file", t.hadPath), zap.Error(err))
+	t.hadSaved = err == nil
+	return err
+}
+
+// RetrySaves repeats the failed writes of the file of TrackLoss, until ctx is done. It must be called after TrackLoss.
+func (t *Store) RetrySaves(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.hadFailed:
+		}
+		durable.Retry(ctx, func() error {
+			t.hadMu.Lock()
+			defer t.hadMu.Unlock()
+			return t.saveHad()
+		})
 	}
 }

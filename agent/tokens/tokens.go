@@ -63,11 +63,12 @@ type Store struct {
 	renewed     map[string]string // see Renew
 	substitutes map[string]string // see Substitute
 
-	lost     atomic.Bool // see LostDNS
-	hadMu    sync.Mutex  // guards the rest
-	hadPath  string      // "" before TrackLoss
-	had      hadTokens
-	hadSaved bool // the file exists
+	lost      atomic.Bool   // see LostDNS
+	hadMu     sync.Mutex    // guards the rest
+	hadFailed chan struct{} // wakes RetrySaves
+	hadPath   string        // "" before TrackLoss
+	had       hadTokens
+	hadSaved  bool // the file exists
 }
 
 // New returns a Store initialised with the tokens from the configuration files and, if persist is

@@ -211,14 +211,20 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 			log.Warn(w)
 		}
 	}
+	var unsaved error
 	p := &process{
+		retrySaves: func(ctx context.Context) {
+			if unsaved != nil {
+				durable.Retry(ctx, settings.SaveAddresses)
+			}
+		},
 		open: func(ctx context.Context) error {
 			if err := d.Open(ctx); err != nil {
 				return err
 			}
 			r.opened.Store(d)
-			if err := settings.SaveAddresses(); err != nil {
-				log.Warn("could not save the agent's address, so a restart may choose another one; check data_dir", zap.Error(err))
+			if unsaved = settings.SaveAddresses(); unsaved != nil {
+				log.Warn("could not save the agent's address, so a restart may choose another one; check data_dir", zap.Error(unsaved))
 			}
 			if r.wrotePID {
 				return nil

@@ -14,6 +14,8 @@ import (
 
 // process is the part of a running agent that the agent command controls.
 type process struct {
+	retrySaves func(context.Context) // repeats the writes that have failed in open; may be nil
+
 	open            func(context.Context) error // returns when the agent is ready
 	reload          func(context.Context) error // reads the configuration again
 	leave           func(context.Context) error // leaves the cluster
@@ -54,7 +56,13 @@ func (p *process) supervise(signals <-chan os.Signal) (int, error) {
 
 func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, wg *sync.WaitGroup, signals <-chan os.Signal) (int, error) {
 	opened := make(chan error, 1)
-	wg.Go(func() { opened <- p.open(ctx) })
+	wg.Go(func() {
+		err := p.open(ctx)
+		opened <- err
+		if err == nil && p.retrySaves != nil {
+			p.retrySaves(ctx)
+		}
+	})
 	var reloaded chan error // not nil while a reload runs
 	var again bool          // another reload was requested meanwhile
 	var done <-chan struct{}

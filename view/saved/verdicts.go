@@ -62,13 +62,14 @@ func (s *Verdicts) Put(datacenter string, v steer.Verdict) {
 	notify.Signal(s.dirty)
 }
 
-// Run writes the file after each change until ctx is done.
+// Run writes the file after each change until ctx is done. It repeats a failed write.
 func (s *Verdicts) Run(ctx context.Context) {
-	for {
+	for failing := false; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.dirty:
+		case <-durable.RetryTimer(failing):
 		}
 		s.mu.Lock()
 		data, err := json.Marshal(s.lost)
@@ -76,8 +77,9 @@ func (s *Verdicts) Run(ctx context.Context) {
 		if err == nil {
 			err = durable.WriteFile(s.path, data)
 		}
-		if err != nil {
+		if err != nil && !failing {
 			s.log.Warn("could not save which datacenters are lost; check the disk", zap.String("file", s.path), zap.Error(err))
 		}
+		failing = err != nil
 	}
 }
