@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi"
+	"consul.internal/model/trust"
 )
 
 // Unbound returns the DNS and HTTP servers of an open agent whose ports are disabled. They are wired
@@ -50,3 +51,6 @@ func (d *Daemon) Subscribers(datacenter string) (served int, subscribes bool) {
 	}
 	return 0, d.views.names.Stats().Connected
 }
+
+// EnrolmentStatus returns the status that GET /v1/agent/enrolment serves, without checking a token.
+func (d *Daemon) EnrolmentStatus() trust.Status { return d.enrolmentStatus() }

@@ -29,6 +29,7 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		Root: d.root, Configuration: d.opts.Configuration,
 	}
 	if d.keeper != nil {
+		deps.Confirm = d.keeper.Confirm
 		deps.Enrolment, deps.Finder = d.enrolmentStatus, finder{d.keeper, d.settings.Ports.Server}
 	}
 	if d.backups != nil {

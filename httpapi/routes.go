@@ -130,7 +130,7 @@ func (s *Server) routes() []edge.Route {
 		intentions.Routes(s.Base, proxy.TrialRecorder(s.deps.Log, s.deps.Metrics)),
 		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
 		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base),
-		enrolment.Routes(s.Base, s.deps.Enrolment), revisions.Routes(s.Base, s.deps.OwnDNS))
+		enrolment.Routes(s.Base, s.deps.Enrolment, s.deps.Confirm), revisions.Routes(s.Base, s.deps.OwnDNS))
 }
 
 // Routes returns all routes, including the debug endpoints and the web UI.

@@ -89,6 +89,8 @@ type Deps struct {
 	Configuration func() condition.Configuration
 	// Enrolment returns the machine's enrolment status. It is nil unless identity_dir is set.
 	Enrolment func() trust.Status
+	// Confirm ends what that status reports under a code. It is nil unless identity_dir is set.
+	Confirm func(code string, discard bool) error
 	// Finder is nil unless identity_dir is set.
 	Finder Finder
 	// Root is nil unless identity_dir is set.

@@ -11,7 +11,7 @@ var (
 	EnrolInvite      = Method[InviteRequest, InviteReply]{Name: "Enrol.Invite", Where: ByHandler}
 	EnrolCancel      = Method[CancelInvitationRequest, Empty]{Name: "Enrol.Cancel", Idempotent: true}
 	EnrolRevoke      = Method[RevokeRequest, RevokeReply]{Name: "Enrol.Revoke", Idempotent: true}
-	EnrolReplaceRoot = Method[ReplaceRootRequest, ReplaceRootReply]{Name: "Enrol.ReplaceRoot", Where: InPrimary}
+	EnrolReplaceRoot = Method[ReplaceRootRequest, ReplaceRootReply]{Name: "Enrol.ReplaceRoot", Where: InPrimary, Takes: 2 * time.Second}
 	// EnrolAdmit is called by servers only.
 	EnrolAdmit = Method[AdmitRequest, AdmitReply]{Name: "Enrol.Admit", Idempotent: true, Takes: 3 * time.Second}
 	// EnrolWatch needs no token, because the caller's token may be missing.
@@ -75,8 +75,9 @@ type AdmitRequest struct {
 	Target
 	Machine trust.Machine // of a new machine, only Name and Key count
 	Seed    []byte
-	Hash    string // of the invitation's secret; empty for a machine that is enrolled already
-	Fetches bool   // the machine takes the secrets in the reply; release 0.4.0 needs derived ones
+	Hash    string          // of the invitation's secret; empty for a machine that is enrolled already
+	Fetches bool            // the machine takes the secrets in the reply; release 0.4.0 needs derived ones
+	Keys    trust.KeyReport // of a client agent, if they are ahead of the calling server's keys
 }
 
 type AdmitReply struct {

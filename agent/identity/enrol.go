@@ -43,7 +43,7 @@ func (dial Dial) exchange(ctx context.Context, addr string, id *trust.Identity,
 // moreTelling returns the more informative error. A refusal ranks highest, then a server's answer, then a failure to connect.
 // old may be nil.
 func moreTelling(old, next error) error {
-	if old == nil || errors.Is(old, fault.NoRoute) || errors.Is(next, fault.Denied) {
+	if old == nil || errors.Is(old, fault.NoRoute) || errors.Is(next, fault.Denied) || (isObstacle(next) && !errors.Is(old, fault.Denied)) {
 		return next
 	}
 	return old

@@ -3,6 +3,7 @@ package identity
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -68,12 +69,16 @@ type Keeper struct {
 	tokenRefused chan struct{}
 	saveFailed   chan struct{}
 	skew         atomic.Pointer[skew]
+	laterRoot    atomic.Pointer[laterRoot]
+	olderServer  atomic.Pointer[string]
 
-	mu       sync.Mutex // serializes changes, and guards the fields below
-	unsaved  bool
-	appends  bool              // new client agents may go into the journal, because Close is still to come
-	trusted  int               // the number of roots that were applied last
-	refusals map[string]string // why the last exchange with a datacenter was refused
+	mu        sync.Mutex // serializes changes, and guards the fields below
+	unsaved   bool
+	appends   bool              // new client agents may go into the journal, because Close is still to come
+	trusted   int               // the number of roots that were applied last
+	refusals  map[string]string // why the last exchange with a datacenter was refused
+	obstacles map[string]error  // by datacenter: the heldError or staleRefusal of the last exchange
+	holds     int               // counts the changes of the unconfirmed claims
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -112,7 +117,7 @@ func New(dir string, log *zap.Logger, apply func(*trust.Identity, *tlsx.Identity
 		return nil, err
 	}
 	k := &Keeper{
-		dir: dir, log: log, apply: apply, refusals: map[string]string{},
+		dir: dir, log: log, apply: apply, refusals: map[string]string{}, obstacles: map[string]error{},
 		beacons: make(chan []byte, 1), tokenRefused: make(chan struct{}, 1), saveFailed: make(chan struct{}, 1),
 	}
 	if err := k.publish(id); err != nil {
@@ -131,11 +136,11 @@ func (k *Keeper) Open(ctx context.Context, deps Deps) {
 	k.open.Store(true)
 	ctx, k.cancel = context.WithCancel(ctx)
 	k.wg.Go(func() { k.retrySaves(ctx) })
+	k.wg.Go(func() { k.askSilentServers(ctx) })
 	if self := k.State().Self; self.Server {
 		k.wg.Go(func() { k.runServer(ctx) })
 	} else {
 		k.wg.Go(func() { k.keepUpWith(ctx, self.Site.Datacenter) })
-		k.wg.Go(func() { k.askSilentServers(ctx) })
 		k.wg.Go(func() { k.followBeacons(ctx) })
 	}
 }
@@ -188,6 +193,16 @@ func (k *Keeper) changeLocked(edit func(*trust.Identity), clients []*trust.Machi
 	old, now := k.State().Identity, time.Now()
 	id := new(*old)
 	edit(id)
+	if id.Ledger != old.Ledger {
+		k.pruneClaims(id)
+	}
+	if old.Ledger.HasOlderRoot(id.Ledger) {
+		id.ConfirmedRoot = ""
+	}
+	claims := !maps.EqualFunc(id.Unconfirmed, old.Unconfirmed, sameClaims)
+	if claims {
+		k.holds++
+	}
 	if id.Self.Server && id.NeedsRenewal(now) {
 		if err := id.SignOwn(now); err != nil {
 			k.log.Error("could not renew this server's certificate; retrying", zap.Error(err))
@@ -195,7 +210,7 @@ func (k *Keeper) changeLocked(edit func(*trust.Identity), clients []*trust.Machi
 	}
 	renewed := !slices.Equal(id.Chain[0], old.Chain[0])
 	secrets := id.Fetched != old.Fetched || id.Management != old.Management
-	changed := renewed || secrets || id.Ledger != old.Ledger || !maps.EqualFunc(id.Contacts, old.Contacts, slices.Equal)
+	changed := renewed || secrets || claims || id.Ledger != old.Ledger || !maps.EqualFunc(id.Contacts, old.Contacts, slices.Equal)
 	if changed || len(id.Ledger.Trusted(now)) != k.trusted {
 		if err := k.publish(id); err != nil {
 			k.log.Error("a server has sent a malformed certificate or root, which is ignored", zap.Error(err))
@@ -208,7 +223,7 @@ func (k *Keeper) changeLocked(edit func(*trust.Identity), clients []*trust.Machi
 	if !changed && !k.unsaved {
 		return
 	}
-	journalSuffices := len(clients) > 0 && k.appends && !renewed && !k.unsaved
+	journalSuffices := len(clients) > 0 && k.appends && !renewed && !claims && !k.unsaved
 	if !journalSuffices || appendJournal(k.dir, &id.Self, clients) != nil {
 		k.save(id)
 	}
@@ -264,7 +279,7 @@ func (k *Keeper) publish(id *trust.Identity) error {
 	}
 	k.state.Store(next) // before TLS admits a new branch
 	k.trusted = len(roots)
-	k.apply(id, &tlsx.Identity{Certificate: cert, Roots: roots, Permit: id.Permit, Rules: id.Ledger.Restrictions()})
+	k.apply(id, &tlsx.Identity{Certificate: cert, Roots: roots, Permit: id.Permit, Rules: id.Ledger.Restrictions() + k.holds})
 	return nil
 }
 
@@ -273,6 +288,8 @@ func (k *Keeper) Status() trust.Status {
 	s := k.State()
 	out := trust.Status{Machine: s.Self, Root: s.Ledger.RootID(), Rebuild: s.Ledger.Rebuild.State, Clock: k.clock()}
 	out.RevokedServers = s.Ledger.RevokedServers()
+	out.Unconfirmed = s.unconfirmed()
+	k.describeRollback(s, &out)
 	if s.Self.Server && k.open.Load() {
 		out.OldTokens = k.deps.OldTokens()
 	}
@@ -282,5 +299,12 @@ func (k *Keeper) Status() trust.Status {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	out.Unsaved, out.Refusals = k.unsaved, slices.Sorted(maps.Values(k.refusals))
+	for _, datacenter := range slices.Sorted(maps.Keys(k.obstacles)) {
+		if refusal, ok := errors.AsType[staleRefusal](k.obstacles[datacenter]); ok {
+			out.StaleRefusals = append(out.StaleRefusals, refusal.StaleRefusal)
+		} else {
+			out.HeldBy = append(out.HeldBy, k.obstacles[datacenter].Error())
+		}
+	}
 	return out
 }

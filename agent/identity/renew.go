@@ -150,8 +150,9 @@ func (k *Keeper) pause(ctx context.Context, datacenter string, d time.Duration) 
 	}
 }
 
-// askSilentServers performs exchanges with the known servers from which a client agent receives no gossip.
-// They may use a new gossip key, which the agent has missed because the server that it watches is partitioned or stolen.
+// askSilentServers performs exchanges with the known servers from which the agent receives no gossip, because the two may have
+// different gossip keys. A client agent misses a key if the server that it watches is partitioned or stolen. A server whose disk was put
+// back has an old key, and may not even know its peers.
 func (k *Keeper) askSilentServers(ctx context.Context) {
 	var silent []string
 	var due time.Time
@@ -278,10 +279,11 @@ func (k *Keeper) addresses(datacenter string) ([]string, Dial) {
 }
 
 // accept applies the updates in a server's answer, and the new certificate if a renewal is due.
-func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Machine, out *enroll.Answer) {
+func (k *Keeper) accept(ctx context.Context, datacenter string, peer *source, out *enroll.Answer) {
 	defer k.noteClock(peer.Name, out.Clock)
 	k.change(func(id *trust.Identity) {
-		id.Ledger = id.Ledger.Merge(out.Ledger.For(peer, &id.Self))
+		behind := peer.isBehind(id)
+		k.receive(id, peer, out.Ledger)
 		offered := &trust.Identity{Chain: out.Chain, Ledger: id.Ledger}
 		if id.NeedsRenewal(time.Now()) && !offered.NeedsRenewal(time.Now()) {
 			id.Chain = out.Chain
@@ -289,45 +291,79 @@ func (k *Keeper) accept(ctx context.Context, datacenter string, peer *trust.Mach
 		k.addContacts(id, peer.Site.Datacenter, out.Servers)
 		switch {
 		case id.Self.Server:
-		case out.Unconfirmed:
+		case out.Unconfirmed || behind:
 			id.TakeNewerSecrets(out.Secrets)
 		default: // the leader may also go back to derived secrets, for a server of release 0.4.0
 			id.TakeSecrets(out.Secrets)
 		}
 	})
+	if !k.State().Self.Server {
+		k.noteAge(peer, out.Ledger)
+	}
 	if datacenter == k.State().Self.Site.Datacenter || len(k.deps.Hubs) == 0 {
 		k.deps.Rejoin(ctx, datacenter, out.Gossip)
 	}
 }
 
-func (k *Keeper) exchangeAt(ctx context.Context, dial Dial, addr, datacenter string) (peer *trust.Machine, _ *enroll.Answer, _ error) {
+// exchangeAt makes an exchange with a datacenter's server at addr. A server that is behind gets this server's secrets in a second
+// exchange, after its first answer has shown that it has no claims.
+func (k *Keeper) exchangeAt(ctx context.Context, dial Dial, addr, datacenter string) (*source, *enroll.Answer, error) {
 	if datacenter != k.State().Self.Site.Datacenter {
 		if err := k.inquire(ctx, dial, addr); err != nil {
 			return nil, nil, err
 		}
 	}
+	peer, out, withheld, err := k.exchangeOnce(ctx, dial, addr, datacenter, "")
+	if err != nil || (!withheld && !out.Held) {
+		return peer, out, err
+	}
+	switch holds := k.screen(peer, out.Ledger); {
+	case out.Held:
+		return nil, nil, heldError{peer.Name, peer.Site.Datacenter}
+	case holds:
+		return nil, nil, fault.Newf(fault.Conflict, `server %s has missed a new root, and its changes await a confirmation: run "consul status"`, peer.Name)
+	}
+	peer, out, _, err = k.exchangeOnce(ctx, dial, addr, datacenter, peer.ID())
+	return peer, out, err
+}
+
+// exchangeOnce sends one offer. It withholds a server's secrets from a peer that is behind, unless that peer has the ID cleared.
+func (k *Keeper) exchangeOnce(ctx context.Context, dial Dial, addr, datacenter, cleared string) (peer *source, _ *enroll.Answer,
+	withheld bool, _ error) {
 	s := k.State()
-	out, err := dial.exchange(ctx, addr, s.Identity, func(chain []*x509.Certificate) (_ *enroll.Offer, err error) {
-		if peer, err = s.Ledger.Recognize(chain); err != nil {
+	out, err := dial.exchange(ctx, addr, s.Identity, func(chain []*x509.Certificate) (*enroll.Offer, error) {
+		m, err := s.Ledger.Recognize(chain)
+		if err != nil {
 			return nil, fault.Newf(fault.Unavailable, "this machine does not trust it: %v", err)
 		}
-		expected := peer.Site == s.Self.Site && peer.Server && peer.Key != s.Self.Key
+		expected := m.Site == s.Self.Site && m.Server && m.Key != s.Self.Key
 		if datacenter != s.Self.Site.Datacenter {
-			expected = peer.HoldsRoot() && (datacenter == anyHub || datacenter == peer.Site.Datacenter)
+			expected = m.HoldsRoot() && (datacenter == anyHub || datacenter == m.Site.Datacenter)
 		}
 		if !expected {
-			return nil, fault.Newf(fault.NoRoute, "the address leads to machine %s of %s", peer.Name, peer.Site.Datacenter)
+			return nil, fault.Newf(fault.NoRoute, "the address leads to machine %s of %s", m.Name, m.Site.Datacenter)
 		}
+		peer = &source{Machine: m, chain: chain}
 		witness := enroll.Follows
-		if s.Ledger.IsOfUnknownRebuild(peer) {
-			witness = k.witness(ctx, peer.Site)
+		if s.Ledger.IsOfUnknownRebuild(m) {
+			witness = k.witness(ctx, m.Site)
 		}
-		if s.Self.Server {
-			return &enroll.Offer{Ledger: s.Ledger.For(&s.Self, peer), Witness: witness}, nil
+		if !s.Self.Server {
+			return &enroll.Offer{Seed: s.Seed(), Fetches: true, Digests: s.Secrets().Digests(), Witness: witness, Keys: k.keyReport(s)}, nil
 		}
-		return &enroll.Offer{Seed: s.Seed(), Fetches: true, Digests: s.Secrets().Digests(), Witness: witness}, nil
+		l := s.Ledger.For(&s.Self, m)
+		if withheld = m.ID() != cleared && peer.isBehind(s.Identity); withheld {
+			l = l.WithoutSecrets()
+		}
+		return &enroll.Offer{Ledger: l, Witness: witness, Abandoned: s.Abandoned}, nil
 	})
-	return peer, out, err
+	switch {
+	case err == nil:
+		peer.abandoned = out.Abandoned
+	case errors.Is(err, fault.Denied) && peer != nil && peer.isBehind(s.Identity):
+		err = staleRefusal{trust.StaleRefusal{Server: peer.Name, Datacenter: peer.Site.Datacenter}}
+	}
+	return peer, out, withheld, err
 }
 
 // noteExchange records and logs a refusal. Other components already report servers that do not answer.
@@ -337,6 +373,12 @@ func (k *Keeper) noteExchange(datacenter string, err error) {
 	switch {
 	case err == nil:
 		delete(k.refusals, datacenter)
+		delete(k.obstacles, datacenter)
+	case isObstacle(err):
+		if k.obstacles[datacenter] == nil {
+			k.log.Warn(`could not exchange ledgers, because one side has missed a new root; run "consul status"`, zap.Error(err))
+		}
+		k.obstacles[datacenter] = err
 	case errors.Is(err, fault.Denied) && k.refusals[datacenter] == "":
 		k.refusals[datacenter] = err.Error()
 		k.log.Error("the servers refuse this machine's identity", zap.Error(err))

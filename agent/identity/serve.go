@@ -37,32 +37,36 @@ func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
 			return nil, err
 		}
 		if peer.Server {
-			return k.exchangeLedgers(peer, in)
+			return k.exchangeLedgers(&source{peer, chain, in.Abandoned}, in)
 		}
-		return k.renewClient(ctx, peer, chain[0], in)
+		return k.renewClient(ctx, peer, chain, in)
 	})
 }
 
-func (k *Keeper) exchangeLedgers(peer *trust.Machine, in *enroll.Offer) (*enroll.Answer, error) {
+func (k *Keeper) exchangeLedgers(peer *source, in *enroll.Offer) (*enroll.Answer, error) {
 	self := k.State().Self
 	if in.Ledger == nil || (self.Site.Branch && peer.Site != self.Site) {
 		return nil, fault.Newf(fault.Invalid, "it does not accept requests from datacenter %s: check federation.link", peer.Site.Datacenter)
 	}
-	k.Merge(in.Ledger.For(peer, &self))
-	return k.answer(peer, nil)
+	held := k.screen(peer, in.Ledger)
+	out, err := k.answer(peer.Machine, nil)
+	if err == nil && held {
+		out.Ledger, out.Held = out.Ledger.WithoutSecrets(), true
+	}
+	return out, err
 }
 
-func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, leaf *x509.Certificate, in *enroll.Offer) (*enroll.Answer, error) {
+func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, chain []*x509.Certificate, in *enroll.Offer) (*enroll.Answer, error) {
 	s := k.State()
 	if peer.Site != s.Self.Site {
 		return nil, fault.Newf(fault.Invalid, "it belongs to datacenter %s, and renews only the client agents there", s.Self.Site.Datacenter)
 	}
 	recorded, secrets := s.Ledger.Machine(peer.ID()) != nil, k.deps.Secrets(peer.Accessors)
-	unconfirmed := false
-	if !recorded || secrets.Digests() != in.Digests.Or(peer.Accessors) {
+	unconfirmed, keys := false, k.checkReport(s, peer, chain, in.Keys)
+	if !recorded || secrets.Digests() != in.Digests.Or(peer.Accessors) || keys != (trust.KeyReport{}) {
 		ctx, cancel := context.WithTimeout(ctx, tokenWait)
 		defer cancel()
-		admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: *peer, Seed: in.Seed, Fetches: in.Fetches})
+		admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: *peer, Seed: in.Seed, Fetches: in.Fetches, Keys: keys})
 		if err == nil {
 			secrets = admitted.Secrets
 		} else if !recorded { // only the leader knows whether the machine is revoked
@@ -70,7 +74,7 @@ func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, leaf *x50
 		}
 		unconfirmed = err != nil
 	}
-	out, err := k.answer(peer, leaf)
+	out, err := k.answer(peer, chain[0])
 	if err == nil {
 		out.Secrets, out.Unconfirmed = secrets, unconfirmed
 	}
@@ -124,7 +128,7 @@ func (k *Keeper) answer(peer *trust.Machine, leaf *x509.Certificate) (_ *enroll.
 	case !peer.Server && s.LAN < s.Ledger.LAN.Exposures:
 		return nil, fault.Newf(fault.Unavailable, "it lacks a revocation until it catches up with its leader: try again")
 	}
-	out := &enroll.Answer{Machine: *peer, Ledger: s.Ledger.For(&s.Self, peer), Version: s.Version, Clock: time.Now().Unix()}
+	out := &enroll.Answer{Machine: *peer, Ledger: s.Ledger.For(&s.Self, peer), Version: s.Version, Clock: time.Now().Unix(), Abandoned: s.Abandoned}
 	out.Servers, out.Gossip = k.deps.Servers(s.Self.Site.Datacenter, remote)
 	if !remote && peer.Server {
 		out.Hubs, out.HubContacts = k.deps.Hubs, s.HubContacts(k.deps.Hubs)

@@ -13,11 +13,12 @@ import (
 	"consul.internal/rpc"
 )
 
-// Routes returns the routes. The status callback is nil unless identity_dir is set.
-func Routes(b *edge.Base, status func() trust.Status) []edge.Route {
-	h := handlers{b, status}
+// Routes returns the routes. The callbacks are nil unless identity_dir is set.
+func Routes(b *edge.Base, status func() trust.Status, confirm func(code string, discard bool) error) []edge.Route {
+	h := handlers{b, status, confirm}
 	return []edge.Route{
 		edge.Get("/v1/agent/enrolment", h.self),
+		edge.Put("/v1/agent/enrolment/confirm", h.confirmCode),
 		edge.Put("/v1/enrolment/invite", h.invite),
 		edge.Put("/v1/enrolment/cancel/", h.cancel),
 		edge.Put("/v1/enrolment/revoke", h.revoke),
@@ -27,7 +28,8 @@ func Routes(b *edge.Base, status func() trust.Status) []edge.Route {
 
 type handlers struct {
 	*edge.Base
-	status func() trust.Status
+	status  func() trust.Status
+	confirm func(code string, discard bool) error
 }
 
 // self serves the machine's enrolment status. It needs no token to report a problem, such as revocation, that leaves the machine
@@ -47,6 +49,28 @@ func (h handlers) self(_ http.ResponseWriter, r *http.Request) (any, error) {
 		}, nil
 	}
 	return status, err
+}
+
+// confirmCode acts at this agent alone, because each server keeps the claims that it has received.
+func (h handlers) confirmCode(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var body struct {
+		Code    string
+		Discard bool
+	}
+	if err := edge.Decode(r, &body); err != nil {
+		return nil, err
+	}
+	who, err := h.Principal(r)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(who.Need(acl.ACL, "", acl.Write), who.Need(acl.Operator, "", acl.Write)); err != nil {
+		return nil, err
+	}
+	if h.confirm == nil {
+		return nil, edge.Failed(http.StatusNotFound, "This agent is not enrolled")
+	}
+	return true, h.confirm(body.Code, body.Discard)
 }
 
 func (h handlers) invite(_ http.ResponseWriter, r *http.Request) (any, error) {

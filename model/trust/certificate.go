@@ -163,6 +163,9 @@ func (id *Identity) Permit(chain []*x509.Certificate, link bool) error {
 	case id.Ledger.IsOfUnknownRebuild(peer):
 		return fault.Newf(fault.Denied, "server %.140q belongs to a rebuild of %s that this machine does not recognise",
 			peer.Name, peer.Site.Datacenter)
+	case id.isHeld(chain):
+		return fault.Newf(fault.Denied, `%s has missed a new root, and its changes await a confirmation: run "consul status" on %s`,
+			peer.Site.Datacenter, id.Self.Name)
 	case peer.Site == own:
 		return nil
 	case !peer.Server || !id.Self.Server || peer.Site.Datacenter == own.Datacenter:

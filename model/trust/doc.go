@@ -11,8 +11,9 @@
 // into it. A site is an enrolled datacenter. A branch is a site that is trusted only with its own affairs.
 //
 // The invariant is that a ledger only grows. No merge deletes a record, takes back a revocation or a cancellation, or returns to
-// an older root or keyring. Merges can thus be repeated and reordered. [Ledger.Merge] ignores a ledger with a different first root,
-// because that belongs to another federation. Otherwise it merges each part separately:
+// an older root or keyring. Merges can thus be repeated and reordered. The only exception is a ledger that has missed a new root;
+// see "Peers that are behind". [Ledger.Merge] ignores a ledger with a different first root, because that belongs to another
+// federation. Otherwise it merges each part separately:
 //
 //   - Records of machines are united. A record is identified by its site's ID and the machine's key, not by the name. An existing
 //     record can change in two ways only: it becomes revoked, or its epoch rises. A copy that gives a different invitation is
@@ -23,6 +24,7 @@
 //   - For each of the LAN and WAN pools, the keyring with the higher generation wins as a whole; keys are never united. Within one
 //     generation, the lexically greater list of keys wins. A keyring without keys never wins.
 //   - The rebuild with the later epoch wins. Within one epoch, Final wins over Void, and Void over Pending.
+//   - The later rollback wins. Between two copies of one rollback, the confirmed copy wins.
 //
 // # Who learns what
 //
@@ -68,6 +70,34 @@
 // ([Ledger.Recognize]). That happens to a client agent that enrolled after the snapshot of a rebuild. The leader then records it
 // again, and revokes any machine from before the rebuild that has its name. For other connections, a replaced root stays valid for
 // 10 minutes, and only for recorded keys ([Identity.Permit]).
+//
+// # Peers that are behind
+//
+// A new root locks out a thief of the former one. A machine that has missed the new root still trusts that thief, who can add
+// anything to its ledger: records of servers, a rebuild, revocations, gossip keys or more roots. The invariant is that none of this
+// takes effect at a machine with the new root, and that no ledger contains both the thief's record and the new root's key.
+//
+// A peer is behind unless the signatures of its TLS chain lead to the newest root ([Ledger.IsBehind]). Its [Claims] are the server
+// records, epochs and revocations that the current ledger lacks, and a rival root, which is one that the current ledger does not list.
+//
+//   - A machine merges nothing from a peer that is behind. A server stores the peer's claims in its identity, and reports them.
+//   - A peer without claims gets the new root at once. A server that dials such a peer first sends only records and revocations,
+//     and sends the secrets in a second exchange.
+//   - A peer with claims is held: it gets only records and revocations. So do the other servers of its site that are behind, and
+//     their connections are refused, unless that site is the server's own.
+//   - Claims end when they arrive from a current peer, when their source is revoked, or when an operator confirms or discards them.
+//   - A machine that takes a newer root drops its own claims against the source ([Ledger.Receive]), and a server reports them too.
+//     This covers a thief who arrives between two exchanges, and a root that arrives through raft.
+//   - The copy in raft can be behind too. It then supplies only client agents, cancellations, the LAN keyring and the rollback. The
+//     leader deletes its claims before it writes the new root.
+//   - A refusal by a peer that is behind does not count as a refusal of the machine.
+//
+// Two sites that have each made a root hold each other, until an operator has confirmed the rival root at both. The merge then picks
+// one list. A server that gives up its roots says so in its exchanges, so that its client agents and other sites follow it.
+//
+// For example, ams is off while fra replaces the root. It returns, and follows a rebuild of fra from a lost snapshot. lon then finds
+// two claims in the ledger of ams: the new server with its epoch, and the revocation of the real server. lon merges neither and
+// withholds the root. The operator reads the claims, and revokes ams.
 //
 // # Rebuilds
 //
@@ -122,6 +152,20 @@
 // A rebuild gives both pools one new key, and both keyrings are settled. The LAN keyring's generation is the epoch, so it wins over
 // whatever the client agents have. The WAN keyring's generation is the snapshot's plus one. If the other sites have a later one,
 // theirs wins, and the revocation of the former servers then makes it outdated.
+//
+// # Disks that were put back
+//
+// A server whose disk was put back to an image has an earlier ledger. Other servers return what they know in exchanges, which a
+// server also makes with the peers that are silent in gossip. If all servers of a site were put back, only the client agents
+// remember the later LAN keyring. They accept no lower generation, and the servers take no key and no revocation from them.
+//
+// A client agent without a live server in its pool therefore sends a [KeyReport]. If the report is ahead of the leader's keyring, the
+// leader raises the generation to 1,000 above the reported one, and marks the keyring as outdated ([Keyring.Above]). An ordinary
+// rotation then makes a new key. A client agent can lie, so a raise believes at most 10,000 generations, and happens at most once a
+// minute. The leader also records a [Rollback], which every server of the site reports until an operator confirms it, because the
+// revocations of client agents since the image are lost.
+//
+// A server that lacks its client agent's root raises nothing, because the agent would not take its keys. It only reports the root.
 //
 // # Example
 //

@@ -26,6 +26,15 @@ type Identity struct {
 	Management string `json:",omitempty"`
 	// NewSite is set on the first server of a site that has had no servers before, or has lost them all.
 	NewSite bool `json:",omitempty"`
+
+	// The following fields are set only on servers; see "Peers that are behind" in the package comment.
+
+	// Unconfirmed holds the claims of servers that are behind, by Machine.ID. This server's own ID has those that it has dropped.
+	Unconfirmed map[string]Claims `json:",omitempty"`
+	// ConfirmedRoot is the KeyID of the last rival root that an operator has confirmed here. The next root ends it.
+	ConfirmedRoot string `json:",omitempty"`
+	// Abandoned lists the KeyIDs of the roots that this server has last given up for a rival.
+	Abandoned []string `json:",omitempty"`
 }
 
 // Seed returns the seed to pass to Machine.Secrets.

@@ -27,7 +27,8 @@ type Ledger struct {
 	Clients   map[string]*Machine  `json:",omitempty"` // by Machine.ID
 	Cancelled map[string]time.Time `json:",omitempty"` // by the ID of the invitation
 	LAN       Keyring
-	Rebuild   Rebuild `json:",omitzero"`
+	Rebuild   Rebuild  `json:",omitzero"`
+	Rollback  Rollback `json:",omitzero"`
 }
 
 // Of returns a ledger that, when merged into another ledger, adds the given records.

@@ -61,6 +61,9 @@ func (l *Ledger) Merge(o *Ledger) *Ledger {
 	if o.Rebuild.replaces(l.Rebuild) {
 		next.Rebuild, changed = o.Rebuild, true
 	}
+	if o.Rollback.replaces(l.Rollback) {
+		next.Rollback, changed = o.Rollback, true
+	}
 	isNew := func(have map[string]time.Time, id string, at time.Time) (time.Time, bool) {
 		_, known := have[id]
 		return at, !known
@@ -95,9 +98,10 @@ func (l *Ledger) OnlyNewClients(o *Ledger) (added []*Machine) {
 	return added
 }
 
-// HasNewsFor reports whether a merge would give o a new root, new keys for the WAN pool, a revoked site or a verdict on a rebuild.
+// HasNewsFor reports whether a merge would give o a new root, new keys for the WAN pool, a revoked site, or a verdict on a rebuild or
+// a rollback.
 func (l *Ledger) HasNewsFor(o *Ledger) bool {
-	return o.Merge(&Ledger{Roots: l.Roots, WAN: l.WAN, RevokedSites: l.RevokedSites, Rebuild: l.Rebuild}) != o
+	return o.Merge(&Ledger{Roots: l.Roots, WAN: l.WAN, RevokedSites: l.RevokedSites, Rebuild: l.Rebuild, Rollback: l.Rollback}) != o
 }
 
 // hasNewerRoot reports whether l has a newer root than o.

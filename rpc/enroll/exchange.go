@@ -40,6 +40,10 @@ type Offer struct {
 	Witness Witness
 	// Inquiry is set by the server of a pending rebuild to request only Answer.Witness and Answer.Epoch.
 	Inquiry bool
+	// Keys comes from a client agent that has no live server in its pool.
+	Keys trust.KeyReport
+	// Abandoned comes from a server; see trust.Identity.
+	Abandoned []string
 
 	// The following fields come from a new machine.
 	Secret []byte // of the invitation
@@ -63,6 +67,9 @@ type Answer struct {
 	Unconfirmed bool
 	// HubContacts holds the saved addresses of the hubs, by datacenter, because the servers in Hubs may be gone.
 	HubContacts map[string][]string
+	// Held is set if Ledger has no secrets, because the asking server is behind and its site has unconfirmed claims.
+	Held      bool
+	Abandoned []string // see trust.Identity
 
 	// The following fields answer an inquiry about the asking server's site.
 	Witness Witness

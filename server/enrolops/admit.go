@@ -56,6 +56,9 @@ func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply,
 	if secrets.Digests() != m.Accessors {
 		return nil, fault.Newf(fault.Denied, "machine %s has sent another seed for its tokens than the one it enrolled with", m.Name)
 	}
+	if err := s.raiseKeys(ctx, id, m, in.Keys); err != nil {
+		return nil, err
+	}
 	out := &rpc.AdmitReply{Machine: *m, Primary: s.Primary()}
 	if m.Site == id.Self.Site {
 		out.Primary = s.ConfiguredPrimary() // a promotion applies only to servers whose files name a primary that it overrides

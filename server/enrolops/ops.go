@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"net/netip"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/agent/identity"
@@ -37,6 +38,7 @@ type Ops struct {
 	pools  Pools
 	lock   backend.Lock // held by each write
 	copies copies
+	raised time.Time // by raiseKeys; guarded by lock
 }
 
 // New returns an Ops and registers its handlers with b. The handlers refuse all requests until Use is called.

@@ -166,9 +166,17 @@ func (s *Ops) describeRevocation(id *identity.State, revoked *trust.Ledger) *rpc
 	return out
 }
 
+// gatherTime is how long a new root waits for the latest enrolments and revocations of servers that do not answer.
+const gatherTime = time.Second
+
 func (s *Ops) replaceRoot(ctx context.Context, in *rpc.ReplaceRootRequest) (*rpc.ReplaceRootReply, error) {
 	if err := cmp.Or(s.authorize(ctx, in.Target), s.requireGlobal(ctx, in.Target)); err != nil {
 		return nil, err
+	}
+	if s.Enrolled() && s.Store.IsLeader() {
+		soon, cancel := context.WithTimeout(ctx, gatherTime)
+		s.keeper.Gather(soon)
+		cancel()
 	}
 	id, err := s.begin(ctx)
 	if err != nil {

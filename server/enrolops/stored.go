@@ -71,9 +71,14 @@ func (s *Ops) read(ws memdb.WatchSet) {
 	if _, still := s.storedLedger(); !still { // a restore came in between
 		return
 	}
+	if stored.RootID() != s.keeper.State().Ledger.RootID() { // the keeper compares all records then
+		s.copies.active, s.copies.revoked = nil, nil
+	}
 	records := append(decodeNew(s.copies.active, active), decodeNew(s.copies.revoked, revoked)...)
 	s.copies.version, s.copies.active, s.copies.revoked = version, active, revoked
-	s.keeper.Merge(stored.Merge(trust.Of(records...)))
+	if !s.keeper.MergeStored(stored.Merge(trust.Of(records...))) {
+		s.copies.active, s.copies.revoked = nil, nil
+	}
 }
 
 // decodeNew returns the records of the objects that are in now but not in before. Both lists are sorted by name.
@@ -169,16 +174,18 @@ func (s *Ops) commitRecord(ctx context.Context, m *trust.Machine) error {
 	return nil
 }
 
-// compare returns the records in raft that are foreign or outdated by a revocation. It reports whether raft has all records of l.
+// compare returns the records in raft that are foreign, outdated by a revocation, or claims of a copy that is behind. It reports
+// whether raft has all records of l.
 func (s *Ops) compare(l *trust.Ledger) (obsolete []*generic.Object, complete bool) {
-	_, ours := s.storedLedger()
+	stored, ours := s.storedLedger()
+	behind := ours && stored.HasOlderRoot(l)
 	active, revoked := s.records()
 	present := 0
 	for _, o := range append(active, revoked...) {
 		switch m := l.Machine(o.Name); {
 		case m != nil && o.Kind == kindOf(m):
 			present++
-		case m == nil && !ours, m != nil && o.Kind == trust.KindMachines:
+		case behind, m == nil && !ours, m != nil && o.Kind == trust.KindMachines:
 			obsolete = append(obsolete, o)
 		}
 	}

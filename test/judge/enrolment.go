@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"consul.internal/agent/identity"
@@ -37,7 +39,8 @@ type enrolment struct {
 	before    map[*machine]*trust.Identity // at the beginning of the round
 	// These are set if the round has an acknowledged replacement. The mutex of the world guards them.
 	rootReplaced, tokensReplaced bool
-	rekeyedIn                    int // the last round with a command that replaces gossip keys
+	rekeyedIn                    int  // the last round with a command that replaces gossip keys
+	rootOrdered                  bool // the round has tried to replace the root
 }
 
 // extra is a client agent, or the only server of a site, that enrols during the run. Its DC is the datacenter that has invited it.
@@ -215,12 +218,49 @@ func (w *world) cancelInvitation() {
 // replaceRoot also replaces the tokens of the machines in every second round, as after a theft.
 func (w *world) replaceRoot() {
 	at, tokens := w.anyRunning(w.anyTrusted()), w.rounds%2 == 0
+	w.change(func() { w.enrolment.rootOrdered = true })
 	w.noteRekeying()
 	w.commands.Go(func() {
 		if _, err := w.order(w.t.Context(), "tls ca replace", at, put(mayEnrol, "/v1/enrolment/replace-root", object{"Tokens": tokens})); err == nil {
 			w.change(func() { w.enrolment.rootReplaced, w.enrolment.tokensReplaced = true, tokens })
 		}
 	})
+}
+
+// confirmClaims does what "consul status" asks for when a site has changed its servers while it missed the round's new root. It
+// looks once a second, until the result is called.
+func (w *world) confirmClaims() (stop func()) {
+	var ordered bool
+	w.change(func() { ordered, w.enrolment.rootOrdered = w.enrolment.rootOrdered, false })
+	machines := w.active()
+	for _, x := range w.runningExtras() {
+		machines = append(machines, x.machine)
+	}
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for ordered && sleep.For(ctx, time.Second) {
+			for _, m := range machines {
+				w.confirmAt(ctx, m)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+func (w *world) confirmAt(ctx context.Context, m *machine) {
+	agent := w.running(m)
+	if agent == nil {
+		return
+	}
+	claims := agent.Identity().Unconfirmed
+	for _, server := range slices.Sorted(maps.Keys(claims)) {
+		confirm := put(mayEnrol, "/v1/agent/enrolment/confirm", object{"Code": claims[server].Code()})
+		_, _ = w.order(ctx, "confirm", m, confirm) // the next look tries again
+	}
 }
 
 // prepareEnrolment creates the invitations for the next backup. It stops the machines that were revoked before the last round.

@@ -29,6 +29,7 @@ const (
 func (w *world) settle() {
 	healed := w.now()
 	w.note("        all faults have ended")
+	defer w.confirmClaims()()
 	w.sleep(1, 3) // a former primary may still take writes
 	w.closeLedger()
 	for dc := range w.layout.datacenters() {

@@ -1,0 +1,66 @@
+package identity
+
+import (
+	"crypto/x509"
+	"time"
+
+	"consul.internal/model/trust"
+)
+
+// This file notices servers whose disks were put back. Package trust has the rules.
+
+// rootDue is how long a server may lack a root that one of its client agents has, before the status reports that.
+const rootDue = 30 * time.Second
+
+// laterRoot is the evidence that the root with the ID replaced has a successor.
+type laterRoot struct {
+	replaced, machine string
+	since             time.Time
+}
+
+// keyReport returns what a client agent tells a server about its keys. It tells nothing while a server is alive in its pool, so that
+// one old disk cannot draw the agents away from the intact servers.
+func (k *Keeper) keyReport(s *State) trust.KeyReport {
+	if len(k.deps.LivePorts()) > 0 {
+		return trust.KeyReport{}
+	}
+	return s.Ledger.LAN.Report()
+}
+
+// checkReport returns a client agent's report if the leader must see it, and otherwise the zero report. New keys are useless while
+// the agent has a later root, because it takes no keys from a server that is behind.
+func (k *Keeper) checkReport(s *State, peer *trust.Machine, chain []*x509.Certificate, r trust.KeyReport) trust.KeyReport {
+	if !r.IsAheadOf(s.Ledger.LAN, s.LAN) {
+		return trust.KeyReport{}
+	}
+	if !s.Ledger.IsAhead(chain) {
+		return r
+	}
+	if old, root := k.laterRoot.Load(), s.Ledger.RootID(); old == nil || old.replaced != root {
+		k.laterRoot.Store(&laterRoot{root, peer.Name, time.Now()})
+	}
+	return trust.KeyReport{}
+}
+
+// noteAge remembers whether the last server that has answered this client agent had an older root or older keys than the agent.
+func (k *Keeper) noteAge(peer *source, answer *trust.Ledger) {
+	s := k.State()
+	if s.Ledger.LAN.Report().IsAheadOf(answer.LAN, s.Ledger.LAN.Exposures) || peer.isBehind(s.Identity) {
+		k.olderServer.Store(&peer.Name)
+	} else {
+		k.olderServer.Store(nil)
+	}
+}
+
+// describeRollback adds the signs of a disk that was put back to the status.
+func (k *Keeper) describeRollback(s *State, out *trust.Status) {
+	if s.Ledger.Rollback.IsOpen() {
+		out.Rollback = s.Ledger.Rollback
+	}
+	if later := k.laterRoot.Load(); later != nil && later.replaced == out.Root && time.Since(later.since) >= rootDue {
+		out.LaterRootAt = later.machine
+	}
+	if server := k.olderServer.Load(); server != nil && len(k.deps.LivePorts()) == 0 {
+		out.OlderServer = *server
+	}
+}
