@@ -46,6 +46,7 @@ func (h handlers) self(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil && status.CutOff() && edge.ClientAddr(r).IsLoopback() {
 		return trust.Status{
 			Refusals: status.Refusals, Expires: status.Expires, RootExpires: status.RootExpires, Clock: status.Clock, Awaited: status.Awaited,
+			OlderServer: status.OlderServer,
 		}, nil
 	}
 	return status, err

@@ -78,6 +78,9 @@ func (r *reportBuilder) outage() Finding {
 		f.Next = "unless the servers have just stopped, either a firewall blocks the server port (TCP 8300 by default) or TLS fails; " +
 			"run: consul doctor"
 	}
+	if r.Enrolment != nil && r.Enrolment().OlderServer != "" {
+		f.Next = `a server's disk seems to have been put back, so run "consul status" on the servers`
+	}
 	if r.Enrolment != nil && len(r.Enrolment().Clock.Conditions().Faults()) > 0 {
 		f.Next = "a wrong clock makes TLS fail, so correct the clock first"
 	}

@@ -41,7 +41,7 @@ type StaleRefusal struct{ Server, Datacenter string }
 
 // CutOff reports whether the status shows a problem that may prevent every server from checking a token.
 func (s *Status) CutOff() bool {
-	return len(s.Refusals) > 0 || s.Awaited != nil || len(s.Clock.Conditions().Faults()) > 0
+	return len(s.Refusals) > 0 || s.Awaited != nil || s.OlderServer != "" || len(s.Clock.Conditions().Faults()) > 0
 }
 
 // Conditions reports whether the certificate is being renewed automatically.

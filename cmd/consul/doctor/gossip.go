@@ -46,7 +46,8 @@ func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	if more := len(blocked) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	if len(blocked) > 0 && len(p.lostAddresses()) == 0 { // a lost local address would be the cause, and is reported elsewhere
+	// A lost local address or a server's old disk would be the cause, and is reported elsewhere.
+	if len(blocked) > 0 && len(p.lostAddresses()) == 0 && p.trust.OlderServer == "" {
 		cure := fmt.Sprintf(
 			`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/reference/cluster.md`,
 			p.Ports.SerfLAN)

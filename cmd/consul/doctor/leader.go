@@ -77,6 +77,9 @@ func (p *checker) leader(ctx context.Context) {
 	if p.trust.Awaited != nil {
 		cure = `see "bootstrap" below`
 	}
+	if p.trust.OlderServer != "" {
+		cure = `a server's disk seems to have been put back; see "enrolment" below`
+	}
 	if p.hasWrongClock() {
 		cure = `a wrong clock makes TLS fail, so correct the clock first; see "clock" below`
 	}
@@ -134,7 +137,7 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 		configured := a.Addr() == p.Addresses.AdvertiseLAN || a.Addr() == p.Addresses.Bind
 		return configured || (p.Addresses.Bind.IsUnspecified() && slices.Contains(p.own(), a.Addr().String()))
 	})
-	if len(targets) == 0 || !p.alone() || len(p.lostAddresses()) > 0 || p.hasWrongClock() {
+	if len(targets) == 0 || !p.alone() || len(p.lostAddresses()) > 0 || p.hasWrongClock() || p.trust.OlderServer != "" {
 		return false
 	}
 	open := p.reachableOf(ctx, targets)

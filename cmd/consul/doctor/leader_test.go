@@ -69,6 +69,11 @@ func TestClusterStates(t *testing.T) {
 			delete(w.agent, "/v1/status/leader")
 			enrolled(w, `"Clock":{"Starts":"9000-01-01T00:00:00Z"}`)
 		}, `fault leader: .* -> a wrong clock .*\nfault clock: .*not valid yet: it starts at 9000-01-01.* -> .*timedatectl.*\n`},
+		"the server was put back": {func(w *ward) {
+			w.agent["/v1/agent/self"] = alone
+			delete(w.agent, "/v1/status/leader")
+			enrolled(w, `"OlderServer":"s1"`)
+		}, `fault leader: .* -> a server's disk seems .*\nfault enrolment: server s1 has older gossip keys .*\n`},
 		"an election": {func(w *ward) { later(w, "/v1/status/leader", `""`) }, ``},
 		"two clusters": {func(w *ward) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "b", 1) + "," + server("n3", "a", 1) + "]"
