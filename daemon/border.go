@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"net"
+	"time"
 
 	"consul.internal/federation/border"
 	"consul.internal/model/trust"
@@ -17,6 +18,7 @@ func (d *Daemon) applySite(cfg *backend.Config) {
 		return
 	}
 	cfg.Branches = func() map[string]bool { return d.keeper.State().Branches }
+	cfg.ACL.NewTokens = func() time.Time { return d.keeper.State().NewTokens }
 	if d.inBranch() {
 		cfg.MeshOff, cfg.ACL.TokenReplication = true, false
 		// The password proves to the branch's own servers that a read is for replication. It never leaves the branch.

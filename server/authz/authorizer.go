@@ -37,6 +37,8 @@ type Config struct {
 	Enabled    bool
 	Enrolled   bool // the server has identity_dir
 	Datacenter string
+	// NewTokens returns when this server has learned of a root that replaces the secrets of machines; optional.
+	NewTokens func() time.Time
 	// Initial is the secret of the token that the first leader creates; optional.
 	Initial string
 	// IsPrimary reports whether the local datacenter is the primary. The primary never looks up tokens in another datacenter.

@@ -63,7 +63,13 @@ func (r *Authorizer) Lags() bool { return !r.store.CaughtUp() || r.store.Age() >
 // the agent to another server, because an agent drops its cached names when its token is refused (rule G2 in test/judge).
 func (r *Authorizer) MayHaveMissed(secret string) bool {
 	storedHere := !r.asksPrimary() || r.cfg.Enrolled // the primary does not know the local tokens of machines
-	return secret != "" && storedHere && r.Lags() && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
+	return secret != "" && storedHere && (r.Lags() || r.awaitsSecrets()) && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
+}
+
+// awaitsSecrets reports whether the leader is replacing the secrets of machines just now. An agent uses its new secret at once,
+// which can be before a server that was cut off notices that it lags.
+func (r *Authorizer) awaitsSecrets() bool {
+	return r.cfg.NewTokens != nil && time.Since(r.cfg.NewTokens()) < 2*steer.StaleAfter
 }
 
 // SubscriberFilter is NameFilter for the token of another agent, which may be newer than this server's state. It is a view.FilterFunc.

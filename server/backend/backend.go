@@ -58,7 +58,7 @@ func New(cfg Config, deps Deps, primary *acl.Resolver) *Backend {
 	s.Authorizer = authz.New(authz.Config{
 		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement, WouldDeny: cfg.ACL.WouldDeny,
 		Options: acl.Options{DefaultAllow: cfg.ACL.DefaultAllow, KeyListPolicy: cfg.ACL.KeyListPolicy}, IsPrimary: s.IsPrimary,
-		Enrolled: cfg.Branches != nil,
+		Enrolled: cfg.Branches != nil, NewTokens: cfg.ACL.NewTokens,
 	}, deps.Store, primary)
 	return s
 }

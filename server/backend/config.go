@@ -70,6 +70,8 @@ type ACL struct {
 	TokenReplication bool
 	// ReplicationToken returns the token used for replication requests to the primary.
 	ReplicationToken func() string
+	// NewTokens returns when this server has learned of a root that replaces the secrets of machines; optional.
+	NewTokens func() time.Time
 	// TakeReset reads and deletes the reset file, which an operator writes to allow another
 	// bootstrap. It returns the index in the file, or 0 if there is no file.
 	TakeReset func() uint64
