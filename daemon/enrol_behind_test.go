@@ -86,7 +86,7 @@ func TestLostSnapshotReachesSiteThatWasOff(t *testing.T) {
 				}
 				owners := f.identity("fra1").Ledger
 				f.heal("ams1", "fra1", "lon1")
-				f.wait(time.Minute)
+				f.wait(25 * time.Second)
 
 				for _, key := range []string{"fra1", "lon1"} {
 					if l := f.identity(key).Ledger; l.RootID() != owners.RootID() || len(l.Servers) != 3 || len(l.Revoked()) > 0 {
