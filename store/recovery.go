@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/untrusted"
 	"consul.internal/store/disklog"
 )
 
@@ -32,7 +33,8 @@ type Recovery struct {
 // until Close is called.
 func OpenRecovery(dataDir string) (*Recovery, error) {
 	dir := filepath.Join(dataDir, "raft")
-	lock, err := os.Open(filepath.Join(dir, "lock")) // not durable.LockDir, which would create a missing lock file
+	// durable.LockDir would create a missing lock file. Without O_NONBLOCK, the agent's user could hang root with a pipe.
+	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("%s has no raft data: specify the data_dir of a server", dataDir)
@@ -60,7 +62,7 @@ func (r *Recovery) readMembers() error {
 				"If this server was part of a cluster, start and stop it once, which writes the list again", err)
 	}
 	if r.Self = m.Self; r.Self == "" { // written by a release without this field
-		id, err := os.ReadFile(filepath.Join(filepath.Dir(r.dir), "node-id"))
+		id, err := untrusted.ReadFile(filepath.Join(filepath.Dir(r.dir), "node-id"), 1<<10)
 		if err != nil {
 			return err
 		}

@@ -1,7 +1,10 @@
 package store
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,4 +99,16 @@ func TestSnapshotOfRecoveredCluster(t *testing.T) {
 			t.Errorf("%d warnings, want one of each returned server", n)
 		}
 	})
+}
+
+// TestRecoveryDoesNotWaitForPipes opens a data directory in which the agent's user has replaced the files with pipes.
+func TestRecoveryDoesNotWaitForPipes(t *testing.T) {
+	dir := t.TempDir()
+	noError(t, os.Mkdir(filepath.Join(dir, "raft"), 0o700))
+	for _, name := range []string{"lock", membersFile} {
+		noError(t, syscall.Mkfifo(filepath.Join(dir, "raft", name), 0o600))
+	}
+	if _, err := OpenRecovery(dir); err == nil || !strings.Contains(err.Error(), "not a regular file") {
+		t.Errorf("OpenRecovery = %v, want a refusal of the pipe", err)
+	}
 }

@@ -5,14 +5,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
-	"os"
 	"slices"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/untrusted"
 )
 
 // Sealed files are small documents that are replaced atomically. The first line contains the file
 // type (magic) and the CRC32C of the JSON body that follows.
+
+// maxSealed limits the size of a sealed file. The largest lists the segments of the log, or the serials of all DNS zones.
+const maxSealed = 16 << 20
 
 func seal(magic string, body []byte) string {
 	return fmt.Sprintf("%s %08x", magic, crc32.Checksum(body, castagnoli))
@@ -21,7 +24,7 @@ func seal(magic string, body []byte) string {
 // ReadSealed reads a sealed file into v. It returns a *Damage if the file is corrupt. On error, v is
 // left unchanged.
 func ReadSealed[T any](path, magic string, v *T) error {
-	raw, err := os.ReadFile(path)
+	raw, err := untrusted.ReadTarget(path, maxSealed) // "consul operator raft recover" reads as root
 	if err != nil {
 		return err
 	}
