@@ -86,7 +86,7 @@ func FuzzMemberFilter(f *testing.F) {
 			}
 		}
 		g.NotifyConflict(&memberlist.Node{Name: name, Addr: addr, Port: port, Meta: meta}, n)
-		b := &messageFilter{Delegate: noDelegate{}, members: g, prober: newProber(cfg, g, Deps{})}
+		b := &messageFilter{Delegate: noDelegate{}, members: g, prober: newProber(cfg, g, Deps{}, func() bool { return true })}
 		b.NotifyMsg(msg)
 		b.MergeRemoteState(msg, true)
 	})

@@ -20,6 +20,7 @@ const (
 	msgAsk    = 0xE3 // request to send From a msgResult with Seq, if Deps.Unsynced returns true
 	msgSync   = 0xE4 // request to call Deps.Sync
 	msgKeys   = 0xE5 // request to send From a msgResult with Seq, if Keys is not the digest of the ManagedKeys
+	msgStays  = 0xE6 // request to send From a msgResult with Seq, if the receiver is Node and has not left
 )
 
 const (
@@ -66,6 +67,7 @@ type prober struct {
 	receivesReports bool // whether this member receives reports
 	unsynced        func() bool
 	resync          func()
+	hasLeft         func() bool
 	keys            *ManagedKeys // nil unless the agent is enrolled
 	run             func(func()) bool
 	ping            func(name string, at netip.AddrPort) (time.Duration, error)
@@ -78,10 +80,11 @@ type prober struct {
 	waiting map[uint64]func(from string) // by sequence number; called for each msgResult
 }
 
-func newProber(cfg Config, g *memberFilter, deps Deps) *prober {
+func newProber(cfg Config, g *memberFilter, deps Deps, hasLeft func() bool) *prober {
 	return &prober{
 		name: cfg.Name, filter: g, network: deps.Network, log: deps.Logger, unsynced: deps.Unsynced, resync: deps.Sync, keys: cfg.Encryption.Managed,
 		suspects: make(chan string, maxSuspects), helping: make(chan struct{}, maxHelping), waiting: map[uint64]func(string){},
+		hasLeft: hasLeft,
 	}
 }
 
@@ -100,7 +103,14 @@ func (p *Pool) Unresponsive(ctx context.Context, name string) bool {
 
 // Unsynced reports whether the named member has check results that are not in the catalog yet (its Deps.Unsynced). The member
 // replies only if the answer is true, so Unsynced keeps asking until ctx is done and then returns false.
-func (p *Pool) Unsynced(ctx context.Context, name string) bool {
+func (p *Pool) Unsynced(ctx context.Context, name string) bool { return p.ask(ctx, name, msgAsk) }
+
+// Stays reports whether the named member runs and has not left, whatever status the pool lists for it. Like Unsynced, it returns
+// false when ctx is done. Releases up to 0.5.0 never reply.
+func (p *Pool) Stays(ctx context.Context, name string) bool { return p.ask(ctx, name, msgStays) }
+
+// ask repeats a question until the member replies or ctx is done, and reports whether it has replied.
+func (p *Pool) ask(ctx context.Context, name string, question byte) bool {
 	at, known := p.filter.where(name)
 	if p.usable() != nil || !known {
 		return false
@@ -109,7 +119,7 @@ func (p *Pool) Unsynced(ctx context.Context, name string) bool {
 	seq, forget := p.prober.await(answered)
 	defer forget()
 	for ctx.Err() == nil {
-		p.prober.sendMessage(peer{name, at}, msgAsk, probeMessage{From: p.cfg.Name, Seq: seq})
+		p.prober.sendMessage(peer{name, at}, question, probeMessage{Node: name, From: p.cfg.Name, Seq: seq})
 		select {
 		case <-answered:
 			return true
@@ -327,6 +337,10 @@ func (p *prober) receive(buf []byte) {
 		}
 	case msgAsk:
 		if back, member := p.filter.where(m.From); member && p.unsynced != nil && p.unsynced() {
+			p.sendMessage(peer{m.From, back}, msgResult, probeMessage{Seq: m.Seq})
+		}
+	case msgStays:
+		if back, member := p.filter.where(m.From); member && m.Node == p.name && !p.hasLeft() {
 			p.sendMessage(peer{m.From, back}, msgResult, probeMessage{Seq: m.Seq})
 		}
 	case msgSync:

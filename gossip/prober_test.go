@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,4 +52,28 @@ func TestUnresponsive(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestStays checks that a member no longer says that it stays once it has left, although it still answers probes.
+func TestStays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		pools := l.cluster(3)
+		defer l.close(pools...)
+		name := pools[1].cfg.Name
+		stays := func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			return pools[0].Stays(ctx, name)
+		}
+		if !stays() {
+			t.Error("Stays = false for a running member")
+		}
+		if err := pools[1].Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := pools[0].Ping(t.Context(), name); err != nil || stays() {
+			t.Errorf("after the leave: Ping returned %v and Stays %t, want an answer and false", err, stays())
+		}
+	})
 }

@@ -78,10 +78,18 @@ func (r *Reconciler) awaitWatch(ctx context.Context, limit time.Duration) {
 // keepIfHeard is the last step before a watched member is marked critical. If the member answers a server's ping, keepIfHeard keeps
 // it passing and returns true.
 func (r *Reconciler) keepIfHeard(ctx context.Context, m Member) bool {
+	if !r.awaitAnswer(ctx, m) {
+		return false
+	}
+	r.keep(ctx, m)
+	return true
+}
+
+// awaitAnswer reports whether a watched member answers a server's ping in the time that it has for its first answer.
+func (r *Reconciler) awaitAnswer(ctx context.Context, m Member) bool {
 	for {
 		w := r.pings.of(m)
 		if w.answers() {
-			r.keep(ctx, m)
 			return true
 		}
 		if (time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers(), r.Silent(moveWait))) || !sleep.For(ctx, pingTick/4) {

@@ -30,6 +30,7 @@ type pinged struct {
 	silent            map[string]bool
 	silentInRaft      []string
 	unsynced          bool
+	stays             bool // the members say over gossip that they have not left
 	missed            bool // suspects answer none of the leader's probes
 	frozen            bool // there is a second server, which does not reply
 	frozenAt          time.Time
@@ -94,6 +95,7 @@ func newPinged(t *testing.T, members int, pings bool) *pinged {
 			p.mu.Unlock()
 			return missed && sleep.For(ctx, time.Second)
 		},
+		Stays:   func(context.Context, string) bool { p.mu.Lock(); defer p.mu.Unlock(); return p.stays },
 		Members: func() []leader.Member { p.mu.Lock(); defer p.mu.Unlock(); return slices.Clone(p.members) },
 		Reachable: func(ctx context.Context, _ leader.Member) bool {
 			p.mu.Lock()
@@ -126,6 +128,14 @@ func (p *pinged) pool(status leader.Status) {
 		}
 	})
 	p.changed <- struct{}{}
+}
+
+// leave lets c0 leave the pool. A leaving agent answers no pings.
+func (p *pinged) leave() {
+	p.t.Helper()
+	p.set(func() { p.silent["c0"] = true })
+	p.pool(leader.Left)
+	p.after(time.Second, "c0 gone")
 }
 
 func (p *pinged) after(d time.Duration, want string) {
@@ -280,10 +290,9 @@ func TestReturnWaitsForChecks(t *testing.T) {
 func TestAgentOutsideThePool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPinged(t, 1, true)
-		p.pool(leader.Left)
-		p.after(time.Second, "c0 gone")
+		p.leave()
 		p.set(func() {
-			p.gossip, p.silent["copy"] = false, true
+			p.gossip, p.silent["c0"], p.silent["copy"] = false, false, true
 			meta := map[string]string{catalog.VersionMetaKey: "1.21.0"}
 			p.nodes["c0"] = &catalog.Node{ID: "id-c0", Name: "c0", Meta: meta}
 			p.nodes["copy"] = &catalog.Node{ID: "id-copy", Name: "copy", Meta: meta}
@@ -299,8 +308,7 @@ func TestAgentOutsideThePool(t *testing.T) {
 func TestLeftAgentRegistersAndDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPinged(t, 1, true)
-		p.pool(leader.Left)
-		p.after(time.Second, "c0 gone")
+		p.leave()
 		p.set(func() {
 			p.gossip, p.silent["c0"] = false, true
 			p.nodes["c0"] = &catalog.Node{ID: "id-c0", Name: "c0", Meta: map[string]string{catalog.VersionMetaKey: "1.21.0"}}

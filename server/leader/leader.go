@@ -75,6 +75,8 @@ type Reconciler struct {
 	// Unsynced asks a member over gossip whether it has check results that the catalog lacks. It returns false if ctx is done
 	// before the member says yes.
 	Unsynced func(ctx context.Context, name string) bool
+	// Stays asks a member over gossip whether it runs and has not left. It returns false if ctx is done before the member says yes.
+	Stays func(ctx context.Context, name string) bool
 	// AskToSync asks a member's agent to compare its services and checks with the catalog. It must not block.
 	AskToSync func(name string)
 	// GossipPort is this server's gossip port. It is logged for members whose port is unknown.
@@ -103,7 +105,7 @@ type Reconciler struct {
 
 	pings     pings
 	began     time.Time       // when the first reconciliation ran
-	inherited map[string]bool // members that were failed or absent at the first reconciliation
+	inherited map[string]bool // members that were failed, left or absent at the first reconciliation
 	unproven  []string        // live members not yet sent to spread; refilled by each reconciliation
 	spread    chan string     // members to probe as if they were suspects; nil until Run
 	keptLog   logx.Throttle
@@ -192,6 +194,16 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 			r.pings.watch(m, true)
 			probes = append(probes, func() error { return r.failed(ctx, m) })
 			continue
+		case m.Status == Left:
+			health, err := r.healthOfLeft(ctx, m)
+			if health != nil {
+				r.pings.watch(m, true)
+				probes = append(probes, func() error { return r.left(ctx, m, health) })
+			} else if err == nil {
+				err = r.remove(ctx, m, "left")
+			}
+			note(err)
+			continue
 		}
 		err := r.member(ctx, m)
 		if !errors.Is(err, errProbeFirst) {
@@ -256,14 +268,14 @@ func (r *Reconciler) probeKept(ctx context.Context, m Member) error {
 	return nil
 }
 
-// noteLost refills r.unproven with the live members that gossip is assumed to reach. The first call also records the failed and
-// absent members in r.inherited.
+// noteLost refills r.unproven with the live members that gossip is assumed to reach. The first call also records the failed, left
+// and absent members in r.inherited.
 func (r *Reconciler) noteLost(members []Member) {
 	var unproven []string
 	lost := map[string]bool{}
 	for _, m := range members {
 		switch {
-		case m.Status == Absent, m.Status == Failed && m.Pings && m.Server == nil:
+		case m.Status == Absent, (m.Status == Failed || m.Status == Left) && m.Pings && m.Server == nil:
 			lost[m.Name] = true
 		case m.Status == Alive && m.ID != r.Self && !r.pings.of(m).kept:
 			unproven = append(unproven, m.Name)

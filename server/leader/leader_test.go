@@ -240,7 +240,7 @@ func TestMembersInTheCatalog(t *testing.T) {
 		server.Status = leader.Leaving
 		step("raft + id-r 10.0.0.1:8300 false", me, server, replica)
 		server.Status = leader.Left
-		step("raft - id-s|s gone|raft + id-r 10.0.0.1:8300 false", me, server, replica)
+		step("raft + id-r 10.0.0.1:8300 false|raft - id-s|s gone", me, server, replica)
 		step("raft - id-r|r gone|c passing", me, client("c", leader.Alive)) // r was forgotten by the pool
 
 		// Another node has the name now, so events about the old one must not affect it.

@@ -18,7 +18,7 @@ const (
 	Alive Status = iota
 	// Failed members may return. They stay in the catalog as critical.
 	Failed
-	// Left members shut down gracefully or were removed. They are deregistered.
+	// Left members shut down gracefully or were removed. They are deregistered, unless they say that they stay.
 	Left
 	// Leaving members are about to be Left or Failed. They are left alone until then.
 	Leaving
@@ -53,11 +53,8 @@ const (
 	failedOutput = "Agent not live or unreachable"
 )
 
-// member updates the catalog and raft configuration for a member that is alive or has left.
+// member updates the catalog and raft configuration for a member that is alive.
 func (r *Reconciler) member(ctx context.Context, m Member) error {
-	if m.Status != Alive {
-		return r.remove(ctx, m, "left")
-	}
 	if err := r.join(ctx, m); err != nil {
 		return err
 	}
@@ -223,7 +220,8 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 }
 
 // mayBeMoving reports whether m's agent may still be reconnecting to another server after a leader change. That is the case shortly
-// after the election, if m was already failed or absent in the pool. The previous leader may have kept m passing through pings.
+// after the election, if m was already failed, left or absent in the pool. The previous leader may have kept m passing through
+// pings.
 func (r *Reconciler) mayBeMoving(m Member) bool {
 	r.mu.Lock()
 	inherited, began := r.inherited[m.Name], r.began

@@ -45,7 +45,7 @@ type watchedNode struct {
 	pass      int       // number of the last reconciliation that needed the entry; 0 if only checkSuspect needs it
 }
 
-func (w *watchedNode) answers() bool { return !w.heard.IsZero() && time.Since(w.heard) < pingSilence }
+func (w watchedNode) answers() bool { return !w.heard.IsZero() && time.Since(w.heard) < pingSilence }
 
 // pings tracks which watched nodes answer the pings of any server. In a healthy cluster it is empty and idle. The zero value is
 // ready for use.

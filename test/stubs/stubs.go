@@ -46,6 +46,7 @@ func Reconciler(r *leader.Reconciler) *leader.Reconciler {
 		Reachable:    func(context.Context, leader.Member) bool { return false },
 		Unresponsive: func(context.Context, string) bool { return false },
 		Unsynced:     func(context.Context, string) bool { return false },
+		Stays:        func(context.Context, string) bool { return false },
 		AskToSync:    func(string) {},
 		Silent:       func(time.Duration) []string { return nil },
 		Servers:      func() map[string]rpc.Caller { return nil },
