@@ -233,6 +233,8 @@ func (s *Syncer) compare(ctx context.Context) error {
 			return err
 		}
 		node, err = rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, req) // read again, to find and remove the previous node's services
+	} else if err == nil && node.Node == nil {
+		node, err = s.takeOverFormerName(ctx, req)
 	}
 	if err != nil {
 		return err

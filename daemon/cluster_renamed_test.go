@@ -1,12 +1,14 @@
 package daemon_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"github.com/hashicorp/go-memdb"
 )
 
 // hasWeb reports whether the leader's catalog has the service "web" on a node.
@@ -58,6 +60,52 @@ func TestRenamedAgent(t *testing.T) {
 				}
 				if c.server && k.await(3*time.Minute, func() bool { return k.voters() != 4 }) {
 					t.Errorf("%d servers vote", k.voters())
+				}
+			})
+		})
+	}
+}
+
+// TestRenameKeepsServices checks that a renamed agent's service is in the catalog at every moment, whoever registers the new name.
+func TestRenameKeepsServices(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		cutPort uint16
+	}{{"the leader learns the name by gossip", 8300}, {"the agent registers the name", 8301}} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				k := &sessionCluster{cluster: newCluster(t)}
+				server := k.add(spec{key: "s1", server: true, expect: 1})
+				n := k.add(spec{key: "old", join: []string{"s1"}})
+				must(k, k.start(server))
+				must(k, k.start(n))
+				must(k, n.register("web", 80))
+				time.Sleep(90 * time.Second) // after a minute, a leader expects each node in its pool
+				n.d.AnnounceRestart(t.Context())
+				must(k, k.stop(n))
+				dropped := catalog.Registration{Node: &catalog.Node{Name: "old"}, SkipNodeUpdate: true, Service: &catalog.Service{Name: "dropped"}}
+				_, err := rpc.Call(t.Context(), server.d.Caller(), rpc.CatalogRegister, &rpc.RegisterRequest{Registration: dropped})
+				must(k, err)
+				k.net.CutPort(n.ip, server.ip, c.cutPort)
+				n.name = "new"
+				must(k, k.start(n))
+
+				ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+				defer cancel()
+				for ctx.Err() == nil {
+					changed := memdb.NewWatchSet()
+					_, web := server.d.Store().State().ServiceInstances(changed, "web", false)
+					if len(web) != 1 || web[0].Status() != catalog.Passing {
+						t.Fatalf("the service has the instances %+v, want a passing one", web)
+					}
+					_ = changed.WatchCtx(ctx) // the loop checks ctx
+				}
+				if !k.hasWeb("new") {
+					t.Error("the service is not registered under the new name")
+				}
+				if c.cutPort == 8301 && server.d.Store().State().HasService("dropped") {
+					t.Error("a moved service that the agent no longer has is still in the catalog")
 				}
 			})
 		})

@@ -16,6 +16,9 @@ import (
 
 func (s *Server) catalogRegister(ctx context.Context, in *rpc.RegisterRequest) (*rpc.Empty, error) {
 	_, err := s.registerAt(ctx, in, "")
+	if err == nil && in.Move {
+		s.deps.NodeRenamed()
+	}
 	return new(rpc.Empty), err
 }
 
@@ -80,7 +83,7 @@ func (s *Server) deregisterAt(ctx context.Context, in *rpc.DeregisterRequest, ag
 		return 0, err
 	}
 	if dereg.ServiceID == "" && dereg.CheckID == "" {
-		if err := s.deregisterServices(ctx, dereg.Node); err != nil {
+		if err := s.deregisterServices(ctx, dereg); err != nil {
 			return 0, err
 		}
 	}
@@ -97,8 +100,8 @@ const (
 
 // deregisterServices deregisters the services of a node one by one until nodeBatch are left, so
 // that other writes are not blocked by one large log entry.
-func (s *Server) deregisterServices(ctx context.Context, node string) error {
-	_, _, services := s.CatalogState().NodeServices(nil, node)
+func (s *Server) deregisterServices(ctx context.Context, d *catalog.Deregistration) error {
+	_, _, services := s.CatalogState().NodeServices(nil, d.Node)
 	if len(services) <= nodeBatch {
 		return nil
 	}
@@ -108,7 +111,7 @@ func (s *Server) deregisterServices(ctx context.Context, node string) error {
 		for i, svc := range part {
 			wg.Go(func() {
 				errs[i] = s.Write(ctx, func(ctx context.Context) (uint64, error) {
-					return s.Store.Deregister(ctx, &catalog.Deregistration{Node: node, ServiceID: svc.ID})
+					return s.Store.Deregister(ctx, &catalog.Deregistration{Node: d.Node, ServiceID: svc.ID, If: d.If})
 				})
 			})
 		}

@@ -89,6 +89,8 @@ type Deps struct {
 	Heartbeat func(node string, outdated bool)
 	// LacksHealth is called when an agent has written its node, and the node has no serfHealth check.
 	LacksHealth func(node string)
+	// NodeRenamed is called when a node has moved to a new name, which the gossip pool may not know.
+	NodeRenamed func()
 	// Deregistered is called when a client other than a node's agent has removed one of the node's services or checks.
 	Deregistered func(node string)
 	// Followed returns the status of the external Consul datacenters being followed.

@@ -3,11 +3,15 @@ package server_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/server"
+	"consul.internal/server/backend"
 	"consul.internal/test/servertest"
 )
 
@@ -53,4 +57,30 @@ func TestSyncIntoAnotherNode(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestRenameBesideOldServer checks that no server moves services while one of release 0.5.0 would delete them.
+func TestRenameBesideOldServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, st, upgrade := servertest.BesideServerOf(t, capability.Threshold, backend.Config{Datacenter: "dc1"}, server.Deps{})
+		node := func(name string) *catalog.Node {
+			return &catalog.Node{ID: servertest.NodeID, Name: name, Address: "10.0.0.1"}
+		}
+		for _, moves := range []bool{false, true} {
+			for _, reg := range []catalog.Registration{
+				{Node: node("old"), Service: &catalog.Service{Name: "web"}}, {Node: node("new"), Move: true},
+			} {
+				servertest.Do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
+			}
+			if got := st.State().HasService("web"); got != moves {
+				t.Errorf("the service has moved: %t, want %t", got, moves)
+			}
+			late := catalog.Registration{Node: node("old"), If: node("old").Unchanged()}
+			if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: late}); !errors.Is(err, fault.Conflict) {
+				t.Errorf("a write to the former name returned %v, want a conflict", err)
+			}
+			upgrade()
+			time.Sleep(2 * time.Second) // the store caches the servers' level
+		}
+	})
 }

@@ -21,6 +21,14 @@ const enqueueTimeout = 10 * time.Second
 
 // Register registers a node, a service and checks. It returns the index of the log entry.
 func (s *Store) Register(ctx context.Context, r *catalog.Registration) (uint64, error) {
+	if err := s.state.CheckNode(r.If); err != nil { // the only check while older servers remain; it also keeps the log short
+		return 0, err
+	}
+	if (r.If != nil || r.Move) && s.RequireLevel(capability.Renames) != nil {
+		plain := *r
+		plain.If, plain.Move = nil, false // older servers would ignore them
+		r = &plain
+	}
 	if len(r.Grace) > 0 && s.RequireLevel(capability.Outage) != nil {
 		plain := *r
 		// Older servers ignore Grace and would end the checks' sessions. Clear it, so that all servers apply the entry alike.
@@ -34,6 +42,14 @@ func (s *Store) Register(ctx context.Context, r *catalog.Registration) (uint64, 
 // Deregister removes a node, service or check from the catalog. It returns the index of the log
 // entry.
 func (s *Store) Deregister(ctx context.Context, d *catalog.Deregistration) (uint64, error) {
+	if err := s.state.CheckNode(d.If); err != nil { // as in Register
+		return 0, err
+	}
+	if d.If != nil && s.RequireLevel(capability.Renames) != nil {
+		plain := *d
+		plain.If = nil
+		d = &plain
+	}
 	_, index, err := s.apply(ctx, fsm.TypeDeregister, d)
 	return index, err
 }

@@ -92,8 +92,10 @@ func (s *Store) registeredLevel(id string) capability.Level {
 			return capability.Zones
 		case version.IsRelease4(reported):
 			return capability.Continuity
-		default: // release 0.5.0 or a later one
+		case version.IsRelease5(reported):
 			return capability.Threshold
+		default: // release 0.6.0 or a later one
+			return capability.Renames
 		}
 	}
 	return 0

@@ -35,6 +35,9 @@ func IsRelease3(version string) bool { return strings.Contains(version, "+0.3.")
 // IsRelease4 reports whether a Version or Build string belongs to a 0.4.x release.
 func IsRelease4(version string) bool { return strings.Contains(version, "+0.4.") }
 
+// IsRelease5 reports whether a Version or Build string belongs to a 0.5.x release.
+func IsRelease5(version string) bool { return strings.Contains(version, "+0.5.") }
+
 func shortRevision() string {
 	r := strings.TrimSpace(Revision)
 	return r[:min(len(r), 8)] // 8 digits identify a commit

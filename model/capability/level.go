@@ -40,9 +40,11 @@ const (
 	Continuity Level = 8
 	// Threshold adds the LastResortBelow field of traffic policies.
 	Threshold Level = 9
+	// Renames adds conditions to registrations and deregistrations, and moves the services of a renamed agent to its new name.
+	Renames Level = 10
 
 	// Latest is the level of this release.
-	Latest = Threshold
+	Latest = Renames
 )
 
 // Release returns the first release that supports l.
@@ -56,6 +58,8 @@ func (l Level) Release() string {
 		return "0.3.0"
 	case l <= Continuity:
 		return "0.4.0"
+	case l <= Threshold:
+		return "0.5.0"
 	}
-	return "0.5.0"
+	return "0.6.0"
 }

@@ -19,7 +19,22 @@ type Registration struct {
 	// Grace lists the IDs of Checks that are critical only because their result is unknown: the node is unresponsive, or the check
 	// has not run yet. These checks do not invalidate sessions.
 	Grace []string `cbor:",omitempty" json:"-" level:"4"`
+	// If, unless it is nil, makes the registration fail with fault.Conflict when the condition does not hold.
+	If *NodeCondition `cbor:",omitempty" json:"-" level:"10"`
+	// Move applies if Node has a new name for a known ID. The services and checks of the former name then move to the new name.
+	// Without Move, they are deleted. Sessions end in both cases.
+	Move bool `cbor:",omitempty" json:"-" level:"10"`
 }
+
+// NodeCondition is what a writer has read about a node ID. It keeps a write from acting on a node that was renamed, replaced or
+// removed after that read.
+type NodeCondition struct {
+	ID   string `cbor:",omitempty" level:"10"` // empty for a node without an ID
+	Name string `cbor:",omitempty" level:"10"` // the node that has ID; empty if no node has it
+}
+
+// Unchanged returns the condition that the catalog still has n's ID under n's name.
+func (n *Node) Unchanged() *NodeCondition { return &NodeCondition{ID: n.ID, Name: n.Name} }
 
 // Deregistration removes a service and its checks if ServiceID is set, a single check if only
 // CheckID is set, and the whole node otherwise.
@@ -27,6 +42,8 @@ type Deregistration struct {
 	Node      string
 	ServiceID string
 	CheckID   string
+	// If is as in Registration.
+	If *NodeCondition `cbor:",omitempty" json:"-" level:"10"`
 }
 
 // Validate performs the checks that do not need the catalog state, so that callers can reject an

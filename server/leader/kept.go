@@ -233,7 +233,7 @@ func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Chec
 	r.Log.Warn("a member has returned but cannot report its checks; they are critical until it does. "+
 		"Allow TCP from it to the servers' port, and check its log for denied tokens",
 		zap.String("member", m.Name), zap.String("address", m.Address), zap.Int("checks", len(old)))
-	reg := catalog.Registration{Node: m.node(), SkipNodeUpdate: true}
+	reg := catalog.Registration{Node: m.node(), SkipNodeUpdate: true, If: m.node().Unchanged()}
 	for _, c := range old {
 		next := *c
 		next.Status, next.Output = catalog.Critical, unreportedOutput
@@ -242,8 +242,7 @@ func (r *Reconciler) withdraw(ctx context.Context, m Member, old []*catalog.Chec
 			reg.Grace = append(reg.Grace, c.CheckID)
 		}
 	}
-	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
-	return err
+	return r.register(ctx, reg)
 }
 
 // unjudged returns the nodes whose liveness nothing monitors. Such a node was registered by an agent, has no serfHealth check, and

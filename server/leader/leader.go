@@ -250,10 +250,23 @@ func runProbes(probes []func() error) error {
 	return cmp.Or(errs...)
 }
 
-// probeCritical probes a member that is alive in the pool and critical in the catalog.
+// probeCritical probes a member that is alive in the pool, and that the catalog lists as critical or under another name.
 func (r *Reconciler) probeCritical(ctx context.Context, m Member) error {
-	_, err := r.revive(ctx, m, r.Reachable(ctx, m))
 	r.recheckSoon(m.Name) // if the member is back, the next reconciliation ends the pings
+	former, err := r.otherName(ctx, m)
+	if err != nil {
+		return err
+	}
+	reachable := r.Reachable(ctx, m)
+	if former != "" && reachable { // the answer to a server's ping may be older than the catalog's name
+		if err := r.rename(ctx, m, former); err != nil {
+			return err
+		}
+		if err := r.alive(ctx, m, false); !errors.Is(err, errProbeFirst) {
+			return err
+		}
+	}
+	_, err = r.revive(ctx, m, reachable)
 	return err
 }
 
@@ -293,7 +306,8 @@ func (r *Reconciler) noteLost(members []Member) {
 //
 // A member that was seen earlier is deregistered, unless it answers server pings. A member that was never seen may have died or
 // left while all servers were down. It is marked critical when it does not respond, or does not join within unseenGrace, and is
-// deregistered after ForgetAfter. Nodes without a serfHealth check were never members and are left alone.
+// deregistered after ForgetAfter. Nodes without a serfHealth check were never members and are left alone. A renamed member is
+// only probed, because the catalog may learn the new name before the pool does.
 func (r *Reconciler) reap(ctx context.Context, members []Member) (absent []Member, err error) {
 	known := make(map[string]bool, len(members))
 	for _, m := range members {
@@ -315,7 +329,7 @@ func (r *Reconciler) reap(ctx context.Context, members []Member) (absent []Membe
 		if c.CheckID != catalog.SerfHealth || known[name] {
 			continue
 		}
-		m, failed := r.reapOne(ctx, c, met[name])
+		m, failed := r.reapOne(ctx, c, met[name], members)
 		if m.ID != "" {
 			absent = append(absent, m)
 		}
@@ -325,22 +339,22 @@ func (r *Reconciler) reap(ctx context.Context, members []Member) (absent []Membe
 }
 
 // reapOne applies reap to the node of the serfHealth check c. The returned Member has an ID if the node must be probed.
-func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool) (Member, error) {
+func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool, members []Member) (Member, error) {
 	node, _, err := r.lookup(ctx, c.Node)
 	if err != nil || node == nil {
 		return Member{}, err
 	}
-	m := Member{ID: node.ID, Name: node.Name, Address: node.Address, Status: Absent}
+	m := Member{ID: node.ID, Name: node.Name, Address: node.Address, Status: Absent, renamed: isRenamed(node, met, members)}
 	w, open := r.pings.of(m), time.Since(r.PoolStarted)
 	// The previous leader may have kept this node passing through pings, and a new leader has no ping results yet.
 	unheard := m.ID != "" && c.Status != catalog.Critical && (r.began.IsZero() || r.mayBeMoving(m))
 	switch {
-	case w.kept, w.answers(), unheard:
+	case w.kept, w.answers(), unheard, m.renamed:
 	case met || (r.ForgetAfter > 0 && open > r.ForgetAfter):
 		return Member{}, r.removeReaped(ctx, m)
 	case open > unseenGrace && c.Status != catalog.Critical:
 		r.Log.Info("member has not been seen since this server started, marking health critical", zap.String("member", c.Node))
-		err = r.critical(ctx, &catalog.Node{Name: c.Node})
+		err = r.critical(ctx, m.node())
 	}
 	return m, err
 }

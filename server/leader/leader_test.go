@@ -67,6 +67,9 @@ func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error 
 		out.(*rpc.TxnReply).Errors = w.transact(in.Ops)
 	case *rpc.RegisterRequest:
 		w.interfere()
+		if c := in.If; c != nil && c.Name != "" && w.nodes[c.Name] == nil {
+			return fault.Conflict
+		}
 		w.nodes[in.Node.Name] = in.Node
 		if in.Service != nil {
 			w.consul[in.Node.Name] = in.Service

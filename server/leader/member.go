@@ -36,6 +36,8 @@ type Member struct {
 	Server  *ServerInfo // nil for a client agent
 	Restart string      // ID of the restart that the member has announced, if any
 	Pings   bool        // the member's release supports pings from servers
+
+	renamed bool // the member is Absent, and the pool has its ID under another name
 }
 
 // ServerInfo holds the details that a server advertises in the gossip pool.
@@ -100,7 +102,7 @@ func (m Member) node() *catalog.Node {
 // alive registers a live member as passing, if the catalog does not list it that way yet.
 //
 // It returns errProbeFirst if the member is critical in the catalog or may have been renamed, because the pool is slow to notice
-// deaths and renames. If certain is true, alive registers such a member anyway.
+// deaths and renames. If certain is true, alive registers such a member anyway. It never renames a node; see rename.
 func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	node, check, err := r.lookup(ctx, m.Name)
 	if err != nil {
@@ -114,18 +116,25 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 	passing := known && check.Status == catalog.Passing
 	doubtful := known && !passing
 	if node == nil || node.ID != m.ID {
-		if doubtful, err = r.registeredOtherwise(ctx, m); err != nil {
+		other, err := r.otherName(ctx, m)
+		if err != nil {
 			return err
 		}
-		doubtful = doubtful || (node == nil && r.mayBeFormerName(m))
+		doubtful = other != "" || (node == nil && r.mayBeFormerName(m))
 	}
 	if doubtful && !certain {
 		return errProbeFirst
 	}
-	if node != nil && node.ID != "" && node.ID != m.ID && check == nil {
-		// Retry soon: removeNamesake needs the serfHealth check registered below, and the agent's writes fail until the old node is
-		// gone.
+	switch namesake := node != nil && node.ID != "" && node.ID != m.ID; {
+	case namesake && check == nil:
+		// Retry soon: only a node with the serfHealth check registered below is removed, and the agent's writes fail until the old
+		// node is gone.
 		r.recheckSoon(m.Name)
+	case namesake:
+		if err := r.removeNamesake(ctx, m, node); err != nil {
+			return err
+		}
+		node = nil
 	}
 	if known {
 		if err := r.updateAddress(ctx, m, node); err != nil {
@@ -133,27 +142,52 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 		}
 	}
 	if !passing {
-		if err := r.removeNamesake(ctx, m); err != nil {
-			return err
-		}
 		r.Log.Info("member joined, marking health alive", zap.String("member", m.Name))
 	}
 	if !known && m.ID != r.Self {
 		r.AskToSync(m.Name) // the node may have been deleted, which an agent notices only if its DNS token can read the node
 	}
+	// SkipNodeUpdate keeps the node's metadata and tagged addresses, which its own agent registers.
+	reg := catalog.Registration{Node: m.node(), SkipNodeUpdate: true, If: &catalog.NodeCondition{ID: m.ID}}
+	if node != nil {
+		reg.If = node.Unchanged()
+	}
 	switch {
+	case m.Server != nil && node == nil:
+		if err := r.register(ctx, reg); err != nil {
+			return err
+		}
+		return r.registerServer(ctx, m, false)
 	case m.Server != nil:
 		return r.registerServer(ctx, m, passing)
 	case passing:
 		return nil
 	}
-	_, err = rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{
-		Registration: catalog.Registration{Node: m.node(),
-			// Keep the node's metadata and tagged addresses, which its own agent registers.
-			SkipNodeUpdate: true,
-			Checks:         []*catalog.Check{health(m.Name, catalog.Passing, aliveOutput)}},
-	})
-	return err
+	reg.Checks = []*catalog.Check{health(m.Name, catalog.Passing, aliveOutput)}
+	return r.register(ctx, reg)
+}
+
+// register performs a conditional registration.
+func (r *Reconciler) register(ctx context.Context, reg catalog.Registration) error {
+	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
+	return r.recheckIfOvertaken(reg.Node.Name, err)
+}
+
+// deleteNode deregisters a node, unless it has been renamed or replaced since it was read.
+func (r *Reconciler) deleteNode(ctx context.Context, n *catalog.Node) error {
+	in := &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: n.Name, If: n.Unchanged()}}
+	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogDeregister, in)
+	return r.recheckIfOvertaken(n.Name, err)
+}
+
+// recheckIfOvertaken handles the result of a conditional write. Agents write their nodes at any time, so a failed condition is
+// not an error. The next reconciliation decides again.
+func (r *Reconciler) recheckIfOvertaken(name string, err error) error {
+	if fault.Of(err) != fault.Conflict {
+		return err
+	}
+	r.recheckSoon(name)
+	return nil
 }
 
 // isHeldByOther reports whether node, the catalog entry for m's name, belongs to another member that has not failed. This can
@@ -167,20 +201,12 @@ func (r *Reconciler) isHeldByOther(m Member, node *catalog.Node, check *catalog.
 	})
 }
 
-// removeNamesake deregisters any earlier member with m's name but a different node ID. Names are
+// removeNamesake deregisters node, an earlier member with m's name but a different node ID. Names are
 // unique in the pool, so that member must be gone; see also isHeldByOther.
-func (r *Reconciler) removeNamesake(ctx context.Context, m Member) error {
-	node, check, err := r.lookup(ctx, m.Name)
-	if err != nil {
-		return err
-	}
-	if node == nil || check == nil || node.ID == "" || node.ID == m.ID {
-		return nil
-	}
+func (r *Reconciler) removeNamesake(ctx context.Context, m Member, node *catalog.Node) error {
 	r.Log.Info("deregistering member", zap.String("member", m.Name), zap.String("reason", "another node ID has its name now"),
 		zap.String("was", node.ID), zap.String("is", m.ID))
-	_, err = rpc.Call(ctx, r.Caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: m.Name}})
-	return err
+	return r.deleteNode(ctx, node)
 }
 
 func health(node string, status catalog.Status, output string) *catalog.Check {
@@ -223,6 +249,9 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 // after the election, if m was already failed, left or absent in the pool. The previous leader may have kept m passing through
 // pings.
 func (r *Reconciler) mayBeMoving(m Member) bool {
+	if m.renamed { // its agent has just started, and may have registered before it has the connection that carries pings
+		return r.pings.withinMove(r.pings.of(m).since)
+	}
 	r.mu.Lock()
 	inherited, began := r.inherited[m.Name], r.began
 	r.mu.Unlock()
@@ -231,14 +260,12 @@ func (r *Reconciler) mayBeMoving(m Member) bool {
 
 // critical marks a node critical, if it is still registered. Its agent may have been renamed during the probes.
 func (r *Reconciler) critical(ctx context.Context, n *catalog.Node) error {
-	if node, _, err := r.lookup(ctx, n.Name); err != nil || node == nil {
-		return err
-	}
-	reg := catalog.Registration{Node: n, SkipNodeUpdate: true, Checks: []*catalog.Check{health(n.Name, catalog.Critical, failedOutput)}}
+	reg := catalog.Registration{Node: n, SkipNodeUpdate: true, If: n.Unchanged()}
+	reg.Checks = []*catalog.Check{health(n.Name, catalog.Critical, failedOutput)}
 	if r.KeepSessions {
 		reg.Grace = []string{catalog.SerfHealth}
 	}
-	_, err := rpc.Call(ctx, r.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
+	err := r.register(ctx, reg)
 	if err == nil {
 		r.pings.update(Member{Name: n.Name}, func(w *watchedNode) { *w = watchedNode{Member: w.Member, since: time.Now(), pass: w.pass} })
 	}
@@ -279,8 +306,7 @@ func (r *Reconciler) deregister(ctx context.Context, m Member, why string) error
 		return err
 	}
 	r.Log.Info("deregistering member", zap.String("member", m.Name), zap.String("reason", why))
-	_, err = rpc.Call(ctx, r.Caller, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: m.Name}})
-	return err
+	return r.deleteNode(ctx, node)
 }
 
 // local returns options for reading this server's own state, which on the leader is up to date.

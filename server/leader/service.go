@@ -13,18 +13,22 @@ import (
 	"consul.internal/rpc"
 )
 
-// registerAttempts allows for two CAS conflicts with a starting agent, which registers first its
-// node and then its service.
+// registerAttempts allows for two CAS conflicts with a starting agent, which registers its service too.
 const registerAttempts = 3
 
-// registerServer adds a live server's missing catalog entries: its node, its "consul" service and its health check. It skips the
-// check if passing is true. It writes the node and the service with check-and-set, because the server's agent writes them too.
+// registerServer adds the "consul" service and the health check to a live server's node. It skips the check if passing is true.
+// It writes the service with check-and-set, because the server's agent writes it too. It never creates the node, which may just
+// have been renamed.
 func (r *Reconciler) registerServer(ctx context.Context, m Member, passing bool) error {
 	var failed kv.TxnError
 	for range registerAttempts {
 		have, err := rpc.Call(ctx, r.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: local(), Node: m.Name})
 		if err != nil {
 			return err
+		}
+		if have.Node == nil {
+			r.recheckSoon(m.Name)
+			return nil
 		}
 		ops := serverOps(m, have, passing)
 		if len(ops) == 0 {
@@ -42,9 +46,6 @@ func (r *Reconciler) registerServer(ctx context.Context, m Member, passing bool)
 // serverOps returns the operations that bring a live server's catalog entries up to date.
 func serverOps(m Member, have *rpc.NodeReply, passing bool) []kv.Op {
 	var ops []kv.Op
-	if have.Node == nil {
-		ops = append(ops, kv.Op{Node: &kv.NodeOp{Verb: kv.CAS, Node: *m.node()}})
-	}
 	want, current := OwnService(m.Server), false
 	if i := slices.IndexFunc(have.Services, func(s *catalog.Service) bool { return catalog.EqualFold(s.ID, want.ID) }); i >= 0 {
 		old := have.Services[i]
@@ -54,7 +55,7 @@ func serverOps(m Member, have *rpc.NodeReply, passing bool) []kv.Op {
 	if !current {
 		ops = append(ops, kv.Op{Service: &kv.ServiceOp{Verb: kv.CAS, Node: m.Name, Service: *want}})
 	}
-	if !passing || have.Node == nil {
+	if !passing {
 		ops = append(ops, kv.Op{Check: &kv.CheckOp{Verb: kv.Set, Check: *health(m.Name, catalog.Passing, aliveOutput)}})
 	}
 	return ops

@@ -102,8 +102,36 @@ func watchNode(tx *memdb.Txn, ws memdb.WatchSet, node string) {
 	firstWatched[*catalog.Node](tx, ws, tableNodes, byUUID, uuidKey(node))
 }
 
-// ensureNode writes a node, unless it is unchanged.
-func (t *Txn) ensureNode(in *catalog.Node, skipUpdate bool) (*catalog.Node, error) {
+// CheckNode returns a fault.Conflict unless the condition is nil or holds.
+func (s *State) CheckNode(c *catalog.NodeCondition) error {
+	if c == nil {
+		return nil
+	}
+	return checkNode(s.read(nil), c)
+}
+
+func (t *Txn) checkNode(c *catalog.NodeCondition) error {
+	if c == nil {
+		return nil
+	}
+	return checkNode(t.reader(tableNodes), c)
+}
+
+func checkNode(tx *memdb.Txn, c *catalog.NodeCondition) error {
+	if c.Name == "" {
+		if _, taken := first[*catalog.Node](tx, tableNodes, byUUID, uuidKey(c.ID)); taken {
+			return fault.Newf(fault.Conflict, "the node ID %s was registered meanwhile: read the catalog again", c.ID)
+		}
+		return nil
+	}
+	if n, ok := first[*catalog.Node](tx, tableNodes, primary, nodeKey(c.Name)); !ok || !strings.EqualFold(n.ID, c.ID) {
+		return fault.Newf(fault.Conflict, "node %q was renamed, replaced or removed meanwhile: read the catalog again", c.Name)
+	}
+	return nil
+}
+
+// ensureNode writes a node, unless it is unchanged. See catalog.Registration for skipUpdate and move.
+func (t *Txn) ensureNode(in *catalog.Node, skipUpdate, move bool) (*catalog.Node, error) {
 	old, exists := get[*catalog.Node](t, tableNodes, nodeKey(in.Name))
 	if exists && skipUpdate {
 		return old, nil
@@ -121,7 +149,17 @@ func (t *Txn) ensureNode(in *catalog.Node, skipUpdate bool) (*catalog.Node, erro
 		}
 		if same, ok := first[*catalog.Node](t.reader(tableNodes), tableNodes, byUUID, uuidKey(n.ID)); ok &&
 			nodeKey(same.Name) != nodeKey(n.Name) {
-			// The node was renamed. Delete the old name along with its services and checks.
+			// The node was renamed. Nothing moves to a name that a dead node still holds, because the moved serfHealth check
+			// would bring that node's services back.
+			if move && !exists {
+				if skipUpdate { // keep the metadata, by which drains and traffic policies select instances
+					n = *same
+					n.Name, n.ModifyIndex = in.Name, t.index
+				}
+				if err := t.copyInstances(same, &n); err != nil {
+					return nil, err
+				}
+			}
 			t.deleteNode(same)
 			n.CreateIndex = same.CreateIndex
 		}
@@ -146,6 +184,25 @@ func (t *Txn) ensureNode(in *catalog.Node, skipUpdate bool) (*catalog.Node, erro
 		}
 	}
 	return &n, nil
+}
+
+// copyInstances copies the services and checks of one node to another. Call it before deleting the first node, so that no service
+// loses its last instance, and with it its virtual address. All checks keep their status, so the instances of a critical node
+// stay out of the answers. Warmups go on.
+func (t *Txn) copyInstances(from, to *catalog.Node) error {
+	rows := slices.Collect(withPrefix[*serviceRow](t.reader(tableServices), tableServices, primary, nodeKey(from.Name)))
+	for _, row := range rows {
+		t.ensureService(to, row.Service)
+	}
+	for _, c := range slices.Collect(withPrefix[*catalog.Check](t.reader(tableChecks), tableChecks, primary, nodeKey(from.Name))) {
+		if err := t.ensureCheck(to, c, true); err != nil {
+			return err
+		}
+	}
+	for _, row := range rows {
+		t.inheritStamp(serviceKey(to.Name, row.Service.ID), row)
+	}
+	return nil
 }
 
 // alive reports whether the node's serfHealth check is passing.

@@ -192,7 +192,7 @@ func (t Operations) node(op *kv.NodeOp) (*catalog.Node, error) {
 	if err := reg.Validate(); err != nil {
 		return nil, err
 	}
-	return t.ensureNode(&op.Node, false)
+	return t.ensureNode(&op.Node, false, false)
 }
 
 func (t Operations) service(op *kv.ServiceOp) (*catalog.Service, error) {

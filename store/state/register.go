@@ -10,7 +10,10 @@ func (t *Txn) EnsureRegistration(r *catalog.Registration) error {
 	if err := r.Validate(); err != nil {
 		return err
 	}
-	node, err := t.ensureNode(r.Node, r.SkipNodeUpdate)
+	if err := t.checkNode(r.If); err != nil {
+		return err
+	}
+	node, err := t.ensureNode(r.Node, r.SkipNodeUpdate, r.Move)
 	if err != nil {
 		return err
 	}
@@ -32,6 +35,9 @@ func (t *Txn) EnsureRegistration(r *catalog.Registration) error {
 // Deregister removes the service, check or node that d names. A missing target is not an error.
 func (t *Txn) Deregister(d *catalog.Deregistration) error {
 	if err := d.Validate(); err != nil {
+		return err
+	}
+	if err := t.checkNode(d.If); err != nil {
 		return err
 	}
 	switch {

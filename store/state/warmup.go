@@ -84,6 +84,14 @@ func (t *Txn) beforeRowChange(old, row *serviceRow) {
 	}
 }
 
+// inheritStamp makes the new instance with the given key continue the warmup of former.
+func (t *Txn) inheritStamp(key string, former *serviceRow) {
+	delete(t.warmupStamps.wasHealthy, key)
+	if row, ok := get[*serviceRow](t, tableServices, key); ok && former.HealthySince != 0 {
+		t.setStamp(row, former.HealthySince)
+	}
+}
+
 // stampHealthy sets HealthySince on the instances that the current log entry has made healthy.
 func (t *Txn) stampHealthy() {
 	for key, was := range t.warmupStamps.wasHealthy {

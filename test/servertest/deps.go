@@ -39,6 +39,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Dial:         func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
 		Heartbeat:    func(string, bool) {},
 		LacksHealth:  func(string) {},
+		NodeRenamed:  func() {},
 		Deregistered: func(string) {},
 		Mirror:       func(string) view.MirrorStatus { return view.MirrorStatus{} },
 		FollowedFeed: func(string) *view.Feed { return nil },
