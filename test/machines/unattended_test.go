@@ -65,7 +65,7 @@ func newController(t *testing.T, machines []*machine) controller {
 	ssh := "#!/bin/bash\ncase ${@: -2:1} in\n"
 	for _, m := range machines {
 		pid, _ := m.state()
-		ssh += fmt.Sprintf("%s) pid=%s ;;\n", m.name, pid)
+		ssh += fmt.Sprintf("%s) pid=%s; [ ! -e %s/%[1]s.down ] || exit 255 ;;\n", m.name, pid, c.dir)
 	}
 	c.write("ssh", ssh+"esac\nexec nsenter --target $pid --all env -i "+environment+` runuser -u alice -- sh -c "cd && ${@: -1}"`)
 	c.write("ansible.cfg", "[defaults]\ninterpreter_python = /usr/bin/python3\nlocal_tmp = "+c.dir+"/tmp\n"+
@@ -98,6 +98,11 @@ func (c controller) play(web string, flags ...string) (string, error) {
 	return string(out), err
 }
 
+// holdDpkgLock takes dpkg's lock for 20 s, as unattended-upgrades does on a new machine.
+const holdDpkgLock = `systemd-run /usr/bin/python3 -c 'import fcntl, time
+lock = open("/var/lib/dpkg/lock-frontend", "w"); fcntl.lockf(lock, fcntl.LOCK_EX); time.sleep(20)'
+`
+
 func TestAnsible(t *testing.T) {
 	t.Parallel()
 	const web = "service {\n  name = \"web\"\n  port = 8080\n}\n"
@@ -105,6 +110,7 @@ func TestAnsible(t *testing.T) {
 	first, client := machines[0], machines[3]
 	c := newController(t, machines)
 
+	first.run(holdDpkgLock)
 	logs, err := c.play(web, "-vvv", "--diff")
 	if err != nil {
 		t.Fatalf("the first run failed: %v\n%s", err, logs[max(0, len(logs)-5000):])
@@ -145,6 +151,20 @@ func TestAnsible(t *testing.T) {
 	}
 	first.awaitWeb(client.name, 8081)
 
+	c.write("services/db.hcl", `service { name = "db" }`)
+	addService := []string{"--limit", client.name, "-e", `{"consul_service_names": ["web", "db"], "services": {"ssh": {}}}`}
+	c.write(first.name+".down", "")
+	if out, err = c.play(web, addService...); err == nil {
+		t.Errorf("the run without the first server succeeded:\n%s", out)
+	}
+	if err := os.Remove(filepath.Join(c.dir, first.name+".down")); err != nil {
+		t.Fatal(err)
+	}
+	if out, err = c.play(web, addService...); err != nil {
+		t.Fatalf("the run after the first server's return failed: %v\n%s", err, out)
+	}
+	first.insist("consul catalog services | grep -x db")
+
 	first.run("mv /etc/consul.d/enrolment.hcl /root/")
 	if out, err = c.play(web, "--limit", first.name); err == nil || strings.Contains(out, "Set up the first server") {
 		t.Errorf("the run with a replaced first server returned %v, expected a failure before consul init:\n%s", err, out)
@@ -172,6 +192,7 @@ func TestCloudInit(t *testing.T) {
 	checksum := first.run("sha256sum " + presentPackage + " | cut -d' ' -f1")
 	userData = strings.NewReplacer("https://files.example.com/consul.deb", "file://"+presentPackage, "CHECKSUM", checksum).Replace(userData)
 	firstData := strings.Replace(userData, "consul enroll -file=/run/consul.invitation", "consul init -service=web", 1)
+	first.run(holdDpkgLock)
 	first.run(file("/root/user-data", firstData) + applyUserData)
 	invitation := first.run("consul invite -service=web")
 	out := client.run(file("/root/user-data", strings.Replace(userData, "INVITATION", invitation, 1)) + "exec 2>&1\n" + applyUserData)
