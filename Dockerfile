@@ -20,6 +20,7 @@ VOLUME /consul/data
 VOLUME /consul/data-snapshots
 EXPOSE 8300 8301 8301/udp 8302 8302/udp 8500 8600 8600/udp
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=10s --start-period=30s CMD ["/bin/consul", "catalog", "datacenters"]
+# The check asks only this agent, which keeps answering DNS while the servers are down.
+HEALTHCHECK --interval=10s --start-period=30s CMD ["/bin/consul", "dns", "state", "-up"]
 ENTRYPOINT ["/bin/consul"]
 CMD ["agent", "-data-dir=/consul/data", "-config-dir=/consul/config", "-client=0.0.0.0", "-server", "-bootstrap-expect=1"]

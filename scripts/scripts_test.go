@@ -269,14 +269,18 @@ func image(t *testing.T, binary string) {
 		}
 	}
 	start(t, binary, append(args, "-bind=127.0.4.1", "-node=one"))
-	harness.Eventually(t, "the image's health check passes", func(ctx context.Context) error {
-		cmd := exec.CommandContext(ctx, binary, lists["HEALTHCHECK"][1:]...)
-		cmd.Env = append(os.Environ(), "CONSUL_HTTP_ADDR=127.0.4.1:8500")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%w\n%s", err, out)
-		}
-		return nil
-	})
+	// Docker Swarm stops an unhealthy container, so the check must also pass on a client agent that has no server.
+	start(t, binary, []string{"agent", "-bind=127.0.4.3", "-client=127.0.4.3", "-data-dir=" + t.TempDir(), "-config-dir=" + config})
+	for _, addr := range []string{"127.0.4.1:8500", "127.0.4.3:8500"} {
+		harness.Eventually(t, "the image's health check passes at "+addr, func(ctx context.Context) error {
+			cmd := exec.CommandContext(ctx, binary, lists["HEALTHCHECK"][1:]...)
+			cmd.Env = append(os.Environ(), "CONSUL_HTTP_ADDR="+addr)
+			if out, err := cmd.CombinedOutput(); err != nil {
+				return fmt.Errorf("%w\n%s", err, out)
+			}
+			return nil
+		})
+	}
 }
 
 // officialImage starts an agent as a compose file for Consul's official image does, with the Dockerfile's environment.

@@ -27,6 +27,8 @@ const (
 const (
 	// Path is the HTTP route that returns the Status.
 	Path = "/v1/agent/dns/state"
+	// UpPath is the HTTP route that only tells whether the State is Down. It needs no token.
+	UpPath = "/v1/agent/dns/up"
 	// ReadyAfter is how long an agent must have been current before it becomes Ready. It keeps a flapping link from moving the routes.
 	ReadyAfter = 10 * time.Second
 	// WithdrawTime is how long routers get to move the queries to another machine.

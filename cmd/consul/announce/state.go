@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"syscall"
 	"time"
@@ -24,9 +25,14 @@ should keep its queries unless another one is ready. It needs no token on loopba
 agent:read from elsewhere.
 
 Exit code 0: ready or stale; 2: down; 1: the state is unknown.`).WithClient(false).WithResult()
+	up := c.Flags.Bool("up", false, "Print nothing, and exit with 0 for ready or stale and otherwise with 1, as a container's "+
+		"health check should. This needs no token at any address, and no server.")
 	return c.DoWithClient(func(client *api.Client) error {
 		ctx, cancel := context.WithTimeout(context.Background(), stateTimeout)
 		defer cancel()
+		if *up {
+			return checkUp(ctx, client)
+		}
 		status, err := ReadStatus(ctx, client)
 		if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) || errors.Is(err, context.DeadlineExceeded) {
 			status = silent(err)
@@ -40,6 +46,15 @@ Exit code 0: ready or stale; 2: down; 1: the state is unknown.`).WithClient(fals
 		}
 		return nil
 	})
+}
+
+// checkUp returns an error unless the agent is ready or stale.
+func checkUp(ctx context.Context, client *api.Client) error {
+	_, err := client.Raw().Query(readiness.UpPath, new(struct{}), new(api.QueryOptions).WithContext(ctx))
+	if err == nil || err == io.EOF { // the reply has no body; the EOF of a broken connection is wrapped
+		return nil
+	}
+	return command.Failure("Error: the agent is not up: %s", err)
 }
 
 // ReadStatus asks an agent for its state.
