@@ -19,12 +19,13 @@ type Host struct {
 	Addrs   func() ([]netip.Addr, error)
 	Expand  func(text string) (string, error) // evaluates go-sockaddr templates
 	Lookup  func(host string) ([]netip.Addr, error)
+	Mounts  func() []Mount // if it is nil, no directory counts as volatile
 	Systemd checks.Systemd // for os_service checks
 }
 
 // SystemHost returns a Host backed by the operating system.
 func SystemHost() Host {
-	return Host{Hostname: os.Hostname, Interfaces: interfaces, Addrs: allAddrs, Expand: template.Parse, Lookup: lookup}
+	return Host{Hostname: os.Hostname, Interfaces: interfaces, Addrs: allAddrs, Expand: template.Parse, Lookup: lookup, Mounts: mounts}
 }
 
 // Addresses returns the addresses of all interfaces, including those that are down.

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"bytes"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -14,6 +15,8 @@ import (
 // The variables of the container image. Only the Dockerfile sets the first; the others are those of Consul's official image.
 const (
 	imageDirVariable        = "CONSUL_IMAGE_DIR"
+	configDirVariable       = "CONSUL_CONFIG_DIR"
+	dataDirVariable         = "CONSUL_DATA_DIR"
 	localConfigVariable     = "CONSUL_LOCAL_CONFIG"
 	bindInterfaceVariable   = "CONSUL_BIND_INTERFACE"
 	clientInterfaceVariable = "CONSUL_CLIENT_INTERFACE"
@@ -21,13 +24,16 @@ const (
 
 // Image holds the sources that the container image adds to an agent's command line. The zero value adds nothing.
 //
-// Later sources override earlier ones: the default data_dir, Dir/config, the files of the command line, LocalConfig, the -hcl
-// fragments, the interfaces, and the other flags.
+// Later sources override earlier ones: the default data_dir, Dir/config, ConfigDir, the files of the command line, LocalConfig,
+// the -hcl fragments, DataDir, the interfaces, and the other flags.
 type Image struct {
 	Dir             string // contains config and data; empty outside the image, where the other fields only cause warnings
 	LocalConfig     string // JSON
 	BindInterface   string
 	ClientInterface string
+
+	ConfigDir, DataDir     string
+	Bind, Client, UID, GID string // only cause warnings
 }
 
 // ImageOf reads the image's variables from an environment.
@@ -35,6 +41,8 @@ func ImageOf(getenv func(string) string) Image {
 	return Image{
 		Dir: getenv(imageDirVariable), LocalConfig: strings.TrimSpace(getenv(localConfigVariable)),
 		BindInterface: getenv(bindInterfaceVariable), ClientInterface: getenv(clientInterfaceVariable),
+		ConfigDir: getenv(configDirVariable), DataDir: getenv(dataDirVariable),
+		Bind: getenv("CONSUL_BIND"), Client: getenv("CONSUL_CLIENT"), UID: getenv("CONSUL_UID"), GID: getenv("CONSUL_GID"),
 	}
 }
 
@@ -52,23 +60,47 @@ func (i Image) repeats(text []byte) bool {
 	return i.hasLocalConfig() && string(bytes.TrimSpace(text)) == i.LocalConfig
 }
 
-// paths returns the files and directories to load. The image's directory comes first, unless the command line lists it explicitly.
-func (in *Input) paths() []string {
-	if !in.Image.Inside() || containsFile(in.Files, in.Image.configDir()) {
-		return in.Files
+// configDirs returns the directories that the image always loads, in that order.
+func (i Image) configDirs() []string {
+	switch {
+	case !i.Inside():
+		return nil
+	case i.ConfigDir == "":
+		return []string{i.configDir()}
 	}
-	return append([]string{in.Image.configDir()}, in.Files...)
+	return []string{i.configDir(), filepath.Clean(i.ConfigDir)}
 }
 
-// namesItself reports whether path is in the image's directory and also on the command line, which then decides when it is loaded.
+// paths returns the files and directories to load. The image's directories come first. One that the command line lists keeps
+// its position there, and the next one follows it.
+func (in *Input) paths() []string {
+	paths, at := slices.Clone(in.Files), -1
+	for _, dir := range in.Image.configDirs() {
+		if listed := indexOfFile(paths, dir); listed >= 0 {
+			at = listed
+		} else {
+			at++
+			paths = slices.Insert(paths, at, dir)
+		}
+	}
+	return paths
+}
+
+// namesItself reports whether path is in a directory of the image and also on the command line, which then decides when it is loaded.
 func (in *Input) namesItself(path string) bool {
-	return in.Image.Inside() && filepath.Dir(path) == in.Image.configDir() && containsFile(in.Files, path)
+	return slices.Contains(in.Image.configDirs(), filepath.Dir(path)) && containsFile(in.Files, path)
 }
 
 // containsFile reports whether one of paths leads to the same file or directory as path.
-func containsFile(paths []string, path string) bool {
+func containsFile(paths []string, path string) bool { return indexOfFile(paths, path) >= 0 }
+
+// indexOfFile returns the index of the first of paths that leads to the same file or directory as path, or -1.
+func indexOfFile(paths []string, path string) int {
 	want, err := os.Stat(path)
-	return err == nil && slices.ContainsFunc(paths, func(p string) bool {
+	if err != nil {
+		return -1
+	}
+	return slices.IndexFunc(paths, func(p string) bool {
 		info, err := os.Stat(p)
 		return err == nil && os.SameFile(info, want)
 	})
@@ -97,6 +129,43 @@ func (l *loader) imageVariables(host Host) {
 			l.takeInterface(host, v.name, v.value, v.key)
 		}
 	}
+	if !image.Inside() { // scripts and units use the remaining names for variables of their own
+		return
+	}
+	const setUser = "set the container's user, and give the mounts to that user"
+	for _, v := range []struct{ name, value, remedy string }{
+		{"CONSUL_BIND", image.Bind, "use -bind or " + bindInterfaceVariable},
+		{"CONSUL_CLIENT", image.Client, "use -client or " + clientInterfaceVariable},
+		{"CONSUL_UID", image.UID, setUser},
+		{"CONSUL_GID", image.GID, setUser},
+	} {
+		if v.value != "" {
+			l.warnings = append(l.warnings, v.name+" has no effect: "+v.remedy)
+		}
+	}
+}
+
+// imageDataDir applies CONSUL_DATA_DIR, after the flags. Release 0.5.0 ignored that variable, so it yields to a directory in which
+// an agent has stored its data.
+func (l *loader) imageDataDir() {
+	image, without := l.in.Image, value(l.merged.DataDir)
+	switch {
+	case !image.Inside(), image.DataDir == "", l.in.Dev, absolute(without) == absolute(image.DataDir):
+	case l.in.given("data-dir") != "" && !l.in.isDefaultCommand():
+		l.warnings = append(l.warnings, dataDirVariable+" has no effect, because -data-dir overrides it: remove one of the two")
+	case hasAgentData(without):
+		l.warnings = append(l.warnings, fmt.Sprintf(
+			"%s has no effect, because the agent's data is in %s: unset the variable, or stop the agent and move the data to %s",
+			dataDirVariable, without, image.DataDir))
+	default:
+		l.takeVariable(dataDirVariable, "data_dir", image.DataDir)
+	}
+}
+
+// hasAgentData reports whether an agent has used dir as its data directory.
+func hasAgentData(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "node-id"))
+	return dir != "" && err == nil
 }
 
 // given returns the values of a flag, joined with commas.
@@ -129,8 +198,7 @@ func (l *loader) takeFlags() {
 	f, own := l.merged, *l.merged.DataDir
 	_, hasClient := l.where["client_addr"]
 	_, hasServer := l.where["server"]
-	_, err := os.Stat(filepath.Join(l.in.Image.dataDir(), "node-id"))
-	used := err == nil
+	used := hasAgentData(l.in.Image.dataDir())
 	for _, s := range []struct {
 		key     string
 		differs bool
@@ -159,9 +227,14 @@ func (l *loader) takeInterface(host Host, variable, name, key string) {
 		l.passing++
 		return
 	}
+	l.takeVariable(variable, key, addr.String())
+}
+
+// takeVariable sets a key, and records the variable as its source.
+func (l *loader) takeVariable(variable, key, text string) {
 	at := hclconf.Range{Filename: variable}
 	root := &hclconf.Node{Kind: hclconf.Object, Range: at}
-	root.Graft([]string{key}, hclconf.Field{KeyRange: at, Value: &hclconf.Node{Kind: hclconf.String, Text: addr.String(), Range: at}})
+	root.Graft([]string{key}, hclconf.Field{KeyRange: at, Value: &hclconf.Node{Kind: hclconf.String, Text: text, Range: at}})
 	_ = l.take(root, true) // take records the error
 }
 

@@ -111,3 +111,70 @@ func TestImageDefaultCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestImageConfigDirVariable(t *testing.T) {
+	write(t, map[string]string{
+		"image/config/a.hcl": `recursors = ["10.1.0.1"], bind_addr = "127.0.0.1"`,
+		"etc/a.hcl":          `recursors = ["10.1.0.2"], acl { enabled = true, default_policy = "deny" }`,
+		"own.hcl":            `recursors = ["10.1.0.3"]`,
+	})
+	for _, c := range []struct{ variable, args, want string }{
+		{"etc", "", "1 2"},
+		{"etc", "-config-file=own.hcl", "1 2 3"},
+		{"etc", "-config-file=own.hcl -config-dir=image/config", "3 1 2"},
+		{"etc", "-config-file=own.hcl -config-dir=./etc/", "1 3 2"},
+		{"etc/", "-config-file=own.hcl -config-file=etc/a.hcl", "1 3 2"},
+		{"./image/config", "", "1"},
+	} {
+		s, _, err := Image{Dir: "image", ConfigDir: c.variable}.Load(strings.Fields(c.args), testHost())
+		if err != nil {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		if got := strings.ReplaceAll(strings.Join(s.effective.Recursors, " "), "10.1.0.", ""); got != c.want {
+			t.Errorf("%+v loads the files in the order %q", c, got)
+		}
+	}
+	if _, _, err := (Image{Dir: "image", ConfigDir: "missing"}).Load(nil, testHost()); err == nil {
+		t.Error("the agent starts without the directory that the variable names")
+	}
+}
+
+func TestImageDataDirVariable(t *testing.T) {
+	write(t, map[string]string{"new/config/a.hcl": "", "used/config/a.hcl": "", "used/data/node-id": "", "filled/node-id": ""})
+	const defaultCommand = "-data-dir=DIR/data -config-dir=DIR/config -client=0.0.0.0 -server -bootstrap-expect=1"
+	for _, c := range []struct {
+		dir, local, args, want string
+		warns                  bool
+	}{
+		{"new", `{}`, "", "variable", false},
+		{"new", `{}`, defaultCommand, "variable", false},
+		{"new", `{"data_dir": "own"}`, "", "variable", false},
+		{"used", `{"data_dir": "own"}`, "", "variable", false},
+		{"new", `{}`, "-dev", "", false},
+		{"new", `{}`, "-data-dir=./variable", "./variable", false},
+		{"new", `{}`, "-data-dir=flag", "flag", true},
+		{"used", `{}`, "", "used/data", true},
+		{"used", `{}`, defaultCommand, "used/data", true},
+		{"new", `{"data_dir": "filled"}`, "", "filled", true},
+	} {
+		image := Image{Dir: c.dir, LocalConfig: c.local, DataDir: "variable", BindInterface: "eth0"}
+		s, warnings, err := image.Load(strings.Fields(strings.ReplaceAll(c.args, "DIR", c.dir)), testHost())
+		if err != nil {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		if warns := strings.Contains(strings.Join(warnings, "\n"), "CONSUL_DATA_DIR has no effect"); s.Paths.DataDir != c.want || warns != c.warns {
+			t.Errorf("%+v gives %q and the warnings %q", c, s.Paths.DataDir, warnings)
+		}
+	}
+}
+
+func TestImageVariablesWithoutEffect(t *testing.T) {
+	write(t, map[string]string{"image/config/a.hcl": ""})
+	for _, name := range []string{"CONSUL_BIND", "CONSUL_CLIENT", "CONSUL_UID", "CONSUL_GID"} {
+		env := map[string]string{"CONSUL_IMAGE_DIR": "image", name: "1"}
+		_, warnings, err := ImageOf(func(name string) string { return env[name] }).Load([]string{"-dev"}, testHost())
+		if err != nil || !strings.Contains(strings.Join(warnings, "\n"), name+" has no effect") {
+			t.Errorf("%s gives the warnings %q and the error %v, want a warning", name, warnings, err)
+		}
+	}
+}

@@ -89,6 +89,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 	in := l.in
 	l.imageVariables(host)
 	l.takeFlags()
+	l.imageDataDir()
 	if len(l.errs) > 0 {
 		return nil, nil, invalid(joinProblems(l.errs), len(l.errs) > l.passing)
 	}
@@ -102,6 +103,9 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 	s.input, s.texts, s.certificates = in, l.texts, s.sumCertificates()
 	if err := r.err(); err != nil {
 		return nil, nil, invalid(err, len(r.errs) > r.passing)
+	}
+	for _, d := range s.VolatileDirs(host) {
+		r.warnings = append(r.warnings, d.Problem()+": "+d.Remedy())
 	}
 	return s, r.warnings, nil
 }

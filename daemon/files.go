@@ -14,7 +14,7 @@ import (
 // The agent does this itself, because only its own process has its user, its flags and the sandbox of its unit.
 func (d *Daemon) CompareFiles(host configs.Host) condition.Configuration {
 	latest := d.latest.Load()
-	c := condition.Configuration{Unit: configs.UnitOf(latest.Paths.Config)}
+	c := condition.Configuration{Unit: configs.UnitOf(latest.Paths.Config), VolatileDirs: d.settings.VolatileDirs(host)}
 	if s := d.openedDNS.Load(); s != nil && s.MachinePortError() != nil {
 		c.PortError = s.MachinePortError().Error()
 	}

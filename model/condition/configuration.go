@@ -19,9 +19,27 @@ type Configuration struct {
 	NeedReload  []string `json:",omitempty"` // changed keys and certificate files that a reload would apply
 	NeedRestart []string `json:",omitempty"` // changed keys that only a restart applies
 	PortError   string   `json:",omitempty"` // why the agent runs without the port that "consul resolver on" has asked for
+
+	VolatileDirs []VolatileDir `json:",omitempty"`
 }
 
-// Conditions reports each difference between the agent and its files as a fault.
+// VolatileDir is a directory of an agent in the container image that is lost when the container is replaced.
+type VolatileDir struct {
+	Key  string // the configuration key that names the directory
+	Path string
+}
+
+// Problem returns the text for the log and for the condition.
+func (d VolatileDir) Problem() string {
+	return fmt.Sprintf("%s %q is not on a volume, so its data is lost when the container is replaced", d.Key, d.Path)
+}
+
+// Remedy says how to keep the data.
+func (VolatileDir) Remedy() string {
+	return `stop the container, copy the directory to a volume with "docker cp", and mount that volume at the same path`
+}
+
+// Conditions reports each difference between the agent and its files as a fault, and volatile directories as advice.
 func (c *Configuration) Conditions() (l List) {
 	const topic = "configuration"
 	reload, restart := "run: consul reload", "restart the agent"
@@ -44,6 +62,9 @@ func (c *Configuration) Conditions() (l List) {
 	}
 	if c.PortError != "" {
 		l.Add(Degraded, topic, MachinePortRemedy, "the agent runs without the port that resolv.conf names: %s", oneLine(c.PortError))
+	}
+	for _, d := range c.VolatileDirs {
+		l.Add(Advice, topic, d.Remedy(), "%s", d.Problem())
 	}
 	return l
 }
