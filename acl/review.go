@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -50,15 +51,15 @@ func (d *TokenUse) Problem() string {
 func (r Review) Remedy(d *TokenUse) string {
 	if d.Accessor != "" && d.Accessor == r.EnrolledToken && len(d.Lacks) > 0 && d.Lacks[0].Resource == Service {
 		return fmt.Sprintf("on the machine with the management token, run: sudo consul allow -datacenter=%s -service=%s %s",
-			r.Datacenter, d.Lacks[0].Name, r.Node)
+			shell.Word(r.Datacenter), shell.Word(d.Lacks[0].Name), shell.Args(r.Node))
 	}
 	switch d.Kind {
 	case "":
 		return "register it again with a token that has the permission"
 	case "default", "replication":
-		return "create a token and run: consul acl set-agent-token " + d.Kind + " SECRET"
+		return "create a token and run: consul acl set-agent-token " + shell.Args(d.Kind) + " SECRET"
 	}
-	return "run: consul acl agent-token " + r.Node
+	return "run: consul acl agent-token " + shell.Args(r.Node)
 }
 
 // Conditions returns a condition for each task whose token lacks a permission, or a single OK condition.

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
+	"consul.internal/internal/shell"
 	"github.com/hashicorp/serf/serf"
 )
 
@@ -113,15 +114,17 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 	if err == nil && ((list.Keys[key] == 0 && len(list.Messages) == 0) || list.PrimaryKeys[key] == list.NumNodes) {
 		return nil, nil // the key is on no member or is primary on all; Messages would flag a truncated list
 	}
-	const absent = `start it with the new key in encrypt, or give it up with "consul force-leave %s"`
+	absent := func(m Member) string {
+		return `start it with the new key in encrypt, or give it up with "consul force-leave ` + shell.Args(m.Name) + `"`
+	}
 	members := map[string]string{}
 	for _, m := range p.Members() {
 		switch primary := list.primary[m.Name]; {
 		case m.Status == StatusLeft:
 		case m.Status == StatusFailed:
-			members[m.Name] = fmt.Sprintf("has failed; "+absent, m.Name)
+			members[m.Name] = "has failed; " + absent(m)
 		case primary == "":
-			members[m.Name] = fmt.Sprintf("did not report a key; try again, "+absent, m.Name)
+			members[m.Name] = "did not report a key; try again, " + absent(m)
 		case primary == key || (!p.EncryptsWith(key) && !p.EncryptsWith(primary)):
 			members[m.Name] = `encrypts with another key; repeat "consul keyring -install" and "-use" with the new key`
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 	"consul.internal/server/backend"
 	"consul.internal/view"
@@ -84,7 +85,8 @@ func replicationProblems(dc condition.Datacenter) []condition.ReportedProblem {
 		return nil
 	case r.Stopped:
 		text = fmt.Sprintf("replication is stopped, because the primary %[1]s does not hold the data that were copied from it: "+
-			"restore a snapshot in %[1]s, or run \"consul federation accept %[1]s\" in %[2]s", dc.Primary, dc.Datacenter)
+			"restore a snapshot in %[1]s, or run \"consul federation accept %[3]s\" in %[2]s",
+			dc.Primary, dc.Datacenter, shell.Args(dc.Primary))
 	case len(r.Failing) > 0:
 		text = fmt.Sprintf("replication of %s from %s fails: check the path between the two and acl.tokens.replication; "+
 			"the log of the leader of %s has the error", strings.Join(r.Failing, ", "), dc.Primary, dc.Datacenter)

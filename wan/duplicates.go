@@ -12,6 +12,7 @@ import (
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 	"go.uber.org/zap"
 )
@@ -205,7 +206,7 @@ func (p *Pool) duplicateClusters() (out []duplicateReport) {
 	if v := k.remoteChoice; v.Cluster != "" {
 		out = append(out, duplicateReport{duplicateCluster{k.own, v.Cluster}, fmt.Sprintf(
 			"the other datacenters know cluster %[2]s as %[1]s, and do not use this cluster: stop it or give it another datacenter name, "+
-				`or run "consul federation accept %[1]s" in another datacenter`, k.own, v.Cluster)})
+				`or run "consul federation accept %[3]s" in another datacenter`, k.own, v.Cluster, shell.Args(k.own))})
 	}
 	for _, dc := range slices.Sorted(maps.Keys(k.duplicates)) {
 		duplicates := slices.SortedFunc(slices.Values(k.running(dc)), func(a, b clusterServer) int {
@@ -222,7 +223,7 @@ func (p *Pool) duplicateClusters() (out []duplicateReport) {
 				text += fmt.Sprintf(" and was replaced by cluster %s: stop its servers", k.chosen[dc].Cluster)
 			default:
 				text += fmt.Sprintf(` and is not used: stop it or give it another datacenter name, or run "consul federation accept %s" `+
-					"to use it instead of cluster %s", dc, k.chosen[dc].Cluster)
+					"to use it instead of cluster %s", shell.Args(dc), k.chosen[dc].Cluster)
 			}
 			out = append(out, duplicateReport{duplicateCluster{dc, s.Cluster}, text})
 		}

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/notify"
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 	"consul.internal/rpc/link"
 )
@@ -182,7 +183,7 @@ func (p *Pool) Links() []condition.Link {
 			return ""
 		case p.removed.has(l.Peer.Datacenter):
 			return fmt.Sprintf("datacenter %s was forgotten; to add it again, run \"consul join -wan %s\" at server %s",
-				l.Peer.Datacenter, l.Peer.Gossip, p.cfg.name())
+				l.Peer.Datacenter, shell.Args(l.Peer.Gossip.String()), p.cfg.name())
 		}
 		return "the other server is not in the WAN pool: the gossip keys differ (encrypt), or one datacenter has forgotten the other; " +
 			"see the status and the log at both ends"

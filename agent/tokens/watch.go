@@ -13,6 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/notify"
+	"consul.internal/internal/shell"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/trust"
 )
@@ -186,7 +187,7 @@ func (s *tokenStatus) name() string {
 }
 
 func remedy(kind Kind) string {
-	return "set it with `consul acl set-agent-token " + string(kind) + " SECRET` or in acl.tokens." + string(kind)
+	return "set it with `consul acl set-agent-token " + shell.Args(string(kind)) + " SECRET` or in acl.tokens." + string(kind)
 }
 
 // RefusedDNS logs that a datacenter rejected the DNS token, and returns the token's accessor ID. own is true for the local

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/shell"
 )
 
 // gossipKeyBytes is the length of a key for AES-256, the longest that gossip encryption
@@ -73,7 +74,7 @@ func leaveCommand(a *command.App) *command.Command {
 		if own := c.PackagedAgent(); own != nil {
 			c.Say(`The agent joins again at the next boot, or with "sudo systemctl start consul". To retire this machine:
     sudo systemctl disable consul    # here
-    sudo consul revoke -datacenter=%s %s    # on the machine with the management token`, own.Datacenter, own.Node)
+    sudo consul revoke -datacenter=%s %s    # on the machine with the management token`, shell.Word(own.Datacenter), shell.Args(own.Node))
 		}
 		return nil
 	})

@@ -1,6 +1,7 @@
 package pools
 
 import (
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"fmt"
@@ -16,7 +17,7 @@ func (p *Pools) Problems() (problems []condition.FederationProblem) {
 		problems = append(problems, condition.FederationProblem{Datacenter: branch,
 			Text: fmt.Sprintf("its names are stale or SERVFAIL, because this branch has not been seen since the rebuild of %s. "+
 				`Check that it runs. If its hub has a new address, run "consul join -wan ADDRESS" on its servers. `+
-				`If it is gone for good, run "consul revoke -site=%s"`, p.self.Datacenter, branch)})
+				`If it is gone for good, run "consul revoke -site=%s"`, p.self.Datacenter, shell.Word(branch))})
 	}
 	return problems
 }

@@ -11,6 +11,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/httpapi/steered"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -49,7 +50,7 @@ func (r *reportBuilder) readDetail(ctx context.Context) {
 		r.readAnswers(ctx, d)
 	}
 	if r.narrowName != "" {
-		r.add(Finding{State: Unknown, Topic: TopicPolicy, Subject: r.Name, Next: "consul explain " + argument(r.narrowName),
+		r.add(Finding{State: Unknown, Topic: TopicPolicy, Subject: r.Name, Next: "consul explain " + shell.Args(r.narrowName),
 			Text: "only the whole service was checked, but the DNS name selects some of its instances"})
 	}
 }
@@ -183,7 +184,7 @@ func (r *reportBuilder) readAnswers(ctx context.Context, d *Detail) {
 		f.State, f.Text, f.Next = Unknown, "the token lacks the right to read a service of this name", useToken
 	case d.Verdict == "" && strings.Contains(r.Name, "."):
 		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter
-		f.Next = "check the spelling; for the DNS name of a record or a query, run: consul explain " + argument(r.Name)
+		f.Next = "check the spelling; for the DNS name of a record or a query, run: consul explain " + shell.Args(r.Name)
 	case d.Verdict == "":
 		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter+
 			", and no traffic policy sends its lookups elsewhere"

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
@@ -69,7 +70,7 @@ func (r *reportBuilder) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemo
 		f.Text += fmt.Sprintf(". For external services, stop whatever removed them, and restore the backup of %s as root on %s. "+
 			"The backup lacks the services that were registered after that time",
 			m.Backup.Time.UTC().Format(time.RFC3339), out.Server)
-		f.Next = "consul snapshot restore -only=external-services " + argument(m.Backup.File)
+		f.Next = "consul snapshot restore -only=external-services " + shell.Args(m.Backup.File)
 	case out.Primary != "":
 		f.Next = "in the primary datacenter " + out.Primary + ", run: consul status"
 	case m.Secondary:
@@ -114,18 +115,18 @@ func (r *reportBuilder) undoCommands(zone string, authors []history.Remover) str
 		if i > 0 && a.Names < history.MassNames {
 			break
 		}
-		command := "consul undo -zone=" + argument(zone)
+		command := "consul undo -zone=" + shell.Word(zone)
 		switch who := a.Author; {
 		case who.Via == history.ViaToken && who.Accessor != "":
-			command += " -token-id=" + argument(who.Accessor)
+			command += " -token-id=" + shell.Word(who.Accessor)
 		case who.Via == history.ViaUpdate && who.Name != "":
-			command += " -tsig-key=" + argument(who.Name)
+			command += " -tsig-key=" + shell.Word(who.Name)
 		case who.Via == history.ViaToken || who.Via == history.ViaUpdate:
 			return "to see the author and the undo command, use a token that has acl:read, such as the management token"
 		}
-		command += " -since=" + a.Since.UTC().Format(sinceLayout)
+		command += " -since=" + shell.Word(a.Since.UTC().Format(sinceLayout))
 		if !r.local {
-			command += " -datacenter=" + argument(r.Datacenter)
+			command += " -datacenter=" + shell.Word(r.Datacenter)
 		}
 		commands = append(commands, command)
 	}

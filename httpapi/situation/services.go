@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -78,14 +79,15 @@ func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	} else if affected.Count == 0 {
 		affected = g.Nodes
 	}
-	f.Subject, f.Next = affected.Phrase(2), "consul status "+argument(cmp.Or(g.Check.ServiceName, g.Check.Node))
+	f.Subject, f.Next = affected.Phrase(2), "consul status"
 	if !r.local {
-		f.Next += " -datacenter=" + argument(r.Datacenter)
+		f.Next += " -datacenter=" + shell.Word(r.Datacenter)
 	}
+	f.Next += " " + shell.Args(cmp.Or(g.Check.ServiceName, g.Check.Node))
 	if g.Check.IsMaintenance() {
 		f.State, f.Text, f.Next = Note, "maintenance: "+f.Text, "when the work is done, run on that machine: consul maint -disable"
 		if id := g.Check.ServiceID; id != "" {
-			f.Next += " -service=" + argument(id)
+			f.Next += " -service=" + shell.Word(id)
 		}
 		return f
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-	"unicode"
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
@@ -29,15 +28,4 @@ func phrase(names []string) string { return summary.Few(names).Phrase(maxListed)
 func outputOf(c *catalog.Check, output string) string {
 	output = cmp.Or(output, fmt.Sprintf("check %q is %s", cmp.Or(c.Name, c.CheckID), c.Status))
 	return fmt.Sprintf("%.*s", maxOutput, strings.Join(strings.Fields(output), " "))
-}
-
-// argument quotes a name for a command that an operator may paste into a shell.
-func argument(name string) string {
-	special := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./", r)
-	}
-	if strings.ContainsFunc(name, special) {
-		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-	}
-	return name
 }

@@ -6,15 +6,9 @@ import (
 	"net/url"
 	"strings"
 	"unicode"
-)
 
-// shellWord quotes s, if necessary, so that a POSIX shell treats it as a single word.
-func shellWord(s string) string {
-	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@%_+:,./-") == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+	"consul.internal/internal/shell"
+)
 
 // origin returns the scheme and host that the browser used to reach the agent.
 func (c *call) origin() string {
@@ -51,11 +45,11 @@ func (c *call) addDig(pg *page, name, qtype string) {
 	if at.Addr().IsUnspecified() {
 		host = (&url.URL{Host: c.r.Host}).Hostname()
 	}
-	word := shellWord(name)
+	word := shell.Word(name)
 	if strings.ContainsAny(name[:1], "-+@%") { // dig would parse the name as an option
 		word = "-q " + word
 	}
-	pg.addCommand("dig " + shellWord("@"+host) + " -p " + text(int(at.Port())) + " " + word + " " + qtype)
+	pg.addCommand(strings.Join([]string{"dig", shell.Word("@" + host), "-p", text(int(at.Port())), word, qtype}, " "))
 }
 
 // addCurl adds to pg a curl command that fetches the given HTTP API path.
@@ -68,5 +62,5 @@ func (c *call) addCurl(pg *page, path, flag string) {
 		line += `-H "X-Consul-Token: $CONSUL_HTTP_TOKEN" `
 	}
 	u := url.URL{Path: path, RawQuery: "dc=" + url.QueryEscape(c.dc) + "&" + flag}
-	pg.addCommand(line + shellWord(c.origin()+u.String()))
+	pg.addCommand(line + shell.Word(c.origin()+u.String()))
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -29,14 +28,6 @@ func TestStrip(t *testing.T) {
 	s := h.strip([]*catalog.Check{{CheckID: "c", Status: catalog.Warning}}, nil)
 	if got := fmt.Sprint(s.Parts, now.Sub(s.Since)); got != "[{none 0 30} {passing 30 19} {critical 49 1} {passing 50 5} {warning 55 5}] 4m0s" {
 		t.Error(got)
-	}
-}
-
-func TestShellWord(t *testing.T) {
-	for _, word := range []string{"web.service", "", "a b", "it's", "a$(echo b)c", "a`echo b`c", `\"`, "*", "~", "a;b&c", "ü"} {
-		if out, err := exec.Command("sh", "-c", "printf '<%s>' "+shellWord(word)).Output(); err != nil || string(out) != "<"+word+">" {
-			t.Errorf("%q became %q, %v", word, out, err)
-		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -60,7 +61,7 @@ func (c *call) maintenanceOf(node *catalog.Node, service *catalog.Service, check
 	command := "consul maint"
 	if service != nil {
 		m.ServiceID, m.MayWrite = service.ID, service.ID != catalog.ServiceConsul && c.allowed(acl.Service, service.Name, acl.Write)
-		command += " -service=" + shellWord(service.ID)
+		command += " -service=" + shell.Word(service.ID)
 	}
 	if m.Check = findCheck(checks, maintenanceID(m.ServiceID)); m.Check == nil {
 		command += " -enable -reason='planned work'"

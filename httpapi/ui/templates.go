@@ -6,12 +6,14 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"consul.internal/internal/shell"
 )
 
 // readTemplates parses each page's template together with the shared templates.
 func (a *app) readTemplates() error {
 	shared := []string{"pages/layout.html", "pages/parts.html", "pages/forms.html", "pages/status_parts.html", "pages/drains_section.html"}
-	common := template.New("layout.html").Funcs(a.funcs())
+	common := template.New("layout.html").Funcs(a.funcs()).Funcs(template.FuncMap{"shellArgs": shell.Args})
 	for _, name := range shared {
 		if err := parseTemplate(common, name); err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 )
@@ -124,7 +125,7 @@ func dnsZone(c *call, pg *page) error {
 		d.Rows = append(d.Rows, row)
 	}
 	c.markAliases(pg, d.Rows)
-	pg.addCommand("consul dns zone export " + shellWord(pg.Title))
+	pg.addCommand("consul dns zone export " + shell.Args(pg.Title))
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 )
 
 // LinkProtocol is the ALPN name of a link between the servers of two datacenters. The TLS handshake verifies no certificate,
@@ -43,7 +44,7 @@ func (l *current) verifyLink(cs tls.ConnectionState, datacenter string, incoming
 	}
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		return fault.Newf(fault.Denied, "%s certificate is not for %s: correct datacenter there, "+
-			"or create one with \"consul tls cert create -server -dc %s\"", whose, name, datacenter)
+			"or create one with \"consul tls cert create -server -dc %s\"", whose, name, shell.Word(datacenter))
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
 		return fault.Newf(fault.Denied, "%s certificate is valid from %s to %s only: renew it, or correct the clock",

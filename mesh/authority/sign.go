@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -238,7 +239,7 @@ func (a *Authority) trySigning(ctx context.Context, s *ca.State) error {
 	}
 	if chain[0].KeyUsage&(x509.KeyUsageKeyEncipherment|x509.KeyUsageDataEncipherment) != 0 {
 		a.warn(fmt.Sprintf("the role in Vault gives EC leaves a key usage that RFC 8813 forbids; run "+
-			"\"vault patch %s/roles/leaf-cert key_usage=DigitalSignature,KeyAgreement\"", i.settings.IntermediatePKIPath))
+			"\"vault patch %s key_usage=DigitalSignature,KeyAgreement\"", shell.Args(i.settings.IntermediatePKIPath+"/roles/leaf-cert")))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/intention"
 )
 
@@ -38,7 +39,7 @@ func (d denial) Unwrap() error { return d.error }
 func (p *Policy) authorize(source string) (intention.Decision, error) {
 	d := p.Decide(source)
 	if !d.Allowed && !d.OnTrial() {
-		return d, denial{refuse(reasonDenied, "%s; see: consul explain %s %s", d.Why(), source, p.service), source}
+		return d, denial{refuse(reasonDenied, "%s; see: consul explain %s", d.Why(), shell.Args(source, p.service)), source}
 	}
 	return d, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/internal/shell"
 	"consul.internal/steer"
 )
 
@@ -72,8 +73,8 @@ func (a *attempts) alerted(peer net.Addr, service string, alert error) error {
 			return rejection{refuse(reasonCertificate, "%s rejects the certificate of %s, which is valid from %s to %s; "+
 				"check the clock, the servers and the service's token", peer, a.pair.Source, own.NotBefore.UTC(), own.NotAfter.UTC())}
 		}
-		return rejection{refuse(reasonDenied, "%s rejects the caller, and its log says why; see: consul explain %s %s",
-			peer, a.pair.Source, service)}
+		return rejection{refuse(reasonDenied, "%s rejects the caller, and its log says why; see: consul explain %s",
+			peer, shell.Args(a.pair.Source, service))}
 	case alertUnsupportedCertificate, alertCertificateRevoked, alertCertificateExpired, alertCertificateUnknown, alertUnknownCA,
 		alertCertificateRequired:
 		return rejection{refuse(reasonCertificate, "%s rejects the certificate of %s; check the roots and the clock there: %w",

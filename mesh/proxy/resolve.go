@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/steer"
@@ -94,7 +95,8 @@ func (a *attempts) resolve(ctx context.Context, to target, all bool) ([]group, e
 func errNoInstance(r *resolve.Route, c *steer.Choice) error {
 	home := r.Legs[0].First
 	return cmp.Or(c.Err, home.Err,
-		fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain SOURCE %[1]s", home.Service, home.Datacenter))
+		fmt.Errorf("%s has no healthy instance in the mesh of %s; see: consul explain %s",
+			home.Service, home.Datacenter, shell.Args("SOURCE", home.Service)))
 }
 
 // firstGroups returns the instances that have a traffic share, normally as one group. With a Sticky policy, up to two

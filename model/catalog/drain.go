@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -67,7 +68,7 @@ func (d *Drain) Includes(o *Drain) bool {
 
 // Conditions returns an advisory about the drain, so that operators can see why instances are missing from DNS.
 func (d *Drain) Conditions() (l condition.List) {
-	l.Add(condition.Advice, "drains", "if the work is done, run: consul drain cancel "+d.ID,
+	l.Add(condition.Advice, "drains", "if the work is done, run: consul drain cancel "+shell.Args(d.ID),
 		"a drain takes %s out of the answers until %s", d.Selection(), d.Until.UTC().Format(time.RFC3339))
 	return l
 }

@@ -3,6 +3,8 @@ package condition
 import (
 	"fmt"
 	"strings"
+
+	"consul.internal/internal/shell"
 )
 
 // maxErrorText is how many characters of an error a condition quotes.
@@ -44,7 +46,7 @@ func (c *Configuration) Conditions() (l List) {
 	const topic = "configuration"
 	reload, restart := "run: consul reload", "restart the agent"
 	if c.Unit != "" {
-		reload, restart = "run: sudo systemctl reload "+c.Unit, "run: sudo systemctl restart "+c.Unit
+		reload, restart = "run: sudo systemctl reload "+shell.Args(c.Unit), "run: sudo systemctl restart "+shell.Args(c.Unit)
 	}
 	switch {
 	case c.StartError != "" && c.ReloadError != "":

@@ -9,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 )
 
 // This file turns the records of a transfer into a change of a secondary zone. Invalid and unsupported records are omitted.
@@ -207,7 +208,8 @@ func (z *Zone) Hold(c *Copy, from string) (why string, _ HeldTransfer) {
 		sum += s.sum()
 	}
 	h := HeldTransfer{fmt.Sprintf("%08x", uint32(sum)), from, c.SOA.Serial, c.Deletes}
-	return fmt.Sprintf(`%s %s; correct the source, or take its version with "consul dns zone accept %s %s"`, from, why, Display(z.Name), h.ID), h
+	return fmt.Sprintf(`%s %s; correct the source, or take its version with "consul dns zone accept %s"`,
+		from, why, shell.Args(Display(z.Name), h.ID)), h
 }
 
 // Copied returns a patch that sets the copy status of a secondary zone, and the patched zone. If c is not nil, the patch also has

@@ -7,6 +7,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 )
 
@@ -57,7 +58,7 @@ func (z *Zone) namesPrimary(d Data) bool {
 func (z Description) uncopiedText(name string) (problem, remedy string) {
 	remedy = "copy that zone too"
 	if primaries := z.Source.Primaries; len(primaries) > 0 {
-		remedy += fmt.Sprintf(`, with "consul dns zone create -primary=%s %s"`, primaries[0], name)
+		remedy += fmt.Sprintf(`, with "consul dns zone create -primary=%s %s"`, shell.Word(primaries[0]), shell.Args(name))
 	}
 	problem = fmt.Sprintf("secondary zone %s delegates %s to its own primary, so those names fail while the primary is down", z.Name, name)
 	return problem, remedy

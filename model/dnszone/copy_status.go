@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -92,8 +93,8 @@ func (h *Head) Empty() bool { return h.Settings.Type() == Secondary && h.Copy.Tr
 // been transferred.
 func (h *Head) Readiness() (expired bool, err error) {
 	if h.Empty() {
-		return false, fault.Newf(fault.Unavailable, `DNS zone %s has not been copied from its primary yet: see "consul dns zone status %[1]s"`,
-			Display(h.Name))
+		return false, fault.Newf(fault.Unavailable, `DNS zone %s has not been copied from its primary yet: see "consul dns zone status %s"`,
+			Display(h.Name), shell.Args(Display(h.Name)))
 	}
 	return h.Settings.Type() == Secondary && h.Copy.State(time.Now()) == CopyExpired, nil
 }
@@ -128,7 +129,7 @@ func (z Description) Conditions(now time.Time) (l condition.List) {
 	if z.Type() != Secondary {
 		return nil
 	}
-	remedy := `check the primary; "consul dns zone status ` + z.Name + `" shows the details`
+	remedy := `check the primary; "consul dns zone status ` + shell.Args(z.Name) + `" shows the details`
 	cause := z.Copy.Error
 	if cause == "" {
 		cause = "the leader of the primary datacenter has not reported a check"
@@ -146,7 +147,7 @@ func (z Description) Conditions(now time.Time) (l condition.List) {
 		l.Add(condition.OK, "zones", "", "secondary zone %s has the serial %d of its primary", z.Name, z.Serial)
 	}
 	if z.Copy.LeftOut > 0 {
-		l.Add(condition.Advice, "zones", `correct them at the primary; "consul dns zone status `+z.Name+`" lists them`,
+		l.Add(condition.Advice, "zones", `correct them at the primary; "consul dns zone status `+shell.Args(z.Name)+`" lists them`,
 			"secondary zone %s omits records that Consul does not accept: %d", z.Name, z.Copy.LeftOut)
 	}
 	for _, name := range z.Uncopied {

@@ -8,6 +8,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 )
 
@@ -43,7 +44,8 @@ func (d Description) RefuseRead() error {
 	case d.Type() == Forwarded:
 		return fault.Newf(fault.Conflict, "DNS zone %s is forwarded to %s, and has no records here: read or write them there", d.Name, d.Forward)
 	case d.Type() == Secondary && d.Copy.Transferred == 0:
-		return fault.Newf(fault.Conflict, `DNS zone %s has not been copied from its primary yet: see "consul dns zone status %[1]s"`, d.Name)
+		return fault.Newf(fault.Conflict, `DNS zone %s has not been copied from its primary yet: see "consul dns zone status %s"`,
+			d.Name, shell.Args(d.Name))
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -83,15 +84,16 @@ func (s *Status) claimConditions() (l condition.List) {
 	revoke := func(server, datacenter string) string {
 		switch {
 		case datacenter != s.Machine.Site.Datacenter:
-			return fmt.Sprintf(`"consul revoke -site=%s", or "consul revoke -datacenter=%[1]s %s" if only that server was off`, datacenter, server)
+			return fmt.Sprintf(`"consul revoke -site=%s", or "consul revoke -datacenter=%[1]s %s" if only that server was off`,
+				shell.Word(datacenter), shell.Args(server))
 		case server != s.Machine.Name:
-			return fmt.Sprintf(`"consul revoke %s"`, server)
+			return fmt.Sprintf(`"consul revoke %s"`, shell.Args(server))
 		}
 		return "the same command with -discard"
 	}
 	for _, u := range s.Unconfirmed {
 		remedy := fmt.Sprintf(`if you have made all these changes, run "consul confirm %s" on %s. Otherwise run %s; %s`,
-			u.Code, s.Machine.Name, revoke(u.Server, u.Datacenter), guide)
+			shell.Args(u.Code), s.Machine.Name, revoke(u.Server, u.Datacenter), guide)
 		l.Add(condition.Degraded, topic, remedy, "server %s of %s has missed a new root, so these changes that it knows have no effect: %s",
 			u.Server, u.Datacenter, strings.Join(u.Changes, "; "))
 	}
@@ -111,7 +113,7 @@ func (s *Status) rollbackConditions() (l condition.List) {
 	const topic, guide = "enrolment", `see "The servers were put back to an image" in docs/guides/enrolment.md`
 	if r := s.Rollback; r.IsOpen() {
 		remedy := fmt.Sprintf(`revoke them again, or run "consul tls ca replace" for those that "consul machines" does not list. `+
-			`Then run "consul confirm %s"; %s`, r.Code(), guide)
+			`Then run "consul confirm %s"; %s`, shell.Args(r.Code()), guide)
 		l.Add(condition.Degraded, topic, remedy, "the servers seem to have been put back to an earlier image, because %s had later gossip keys "+
 			"at %s; machines that were revoked after the image are trusted again", r.Machine, r.Noticed.Format(time.RFC3339))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/history"
 	"consul.internal/model/trust"
@@ -89,15 +90,15 @@ func (s *Ops) redeem(id *identity.State, in *rpc.AdmitRequest) (*trust.Machine, 
 		return nil, fault.Newf(fault.Denied, "invitation %s is only for the node %s: enrol with -node=%[2]s", i.ID(), i.Node)
 	case i.Node == "" && !i.Role.FoundsSite() && inCatalog && !s.recordedNames(id, false)[catalog.Fold(name)]:
 		return nil, fault.Newf(fault.Conflict, `the catalog has a node %s that is not enrolled: choose another name with -node, `+
-			`or create the invitation with "consul invite -node=%[1]s"`, name)
+			`or create the invitation with "consul invite -node=%s"`, name, shell.Word(name))
 	}
 	return m, nil
 }
 
 func checkRepetition(m *trust.Machine, i *trust.Invitation, name string) error {
 	if m.Revoked.IsZero() && (m.Name != name || m.Invitation != i.ID()) {
-		return fault.Newf(fault.Conflict, `this machine has begun to enrol as %s with invitation %s: repeat that, or run "consul revoke %[1]s"`,
-			m.Name, m.Invitation)
+		return fault.Newf(fault.Conflict, `this machine has begun to enrol as %s with invitation %s: repeat that, or run "consul revoke %s"`,
+			m.Name, m.Invitation, shell.Args(m.Name))
 	}
 	return nil
 }
@@ -119,7 +120,8 @@ func (s *Ops) revokePredecessor(ctx context.Context, id *identity.State, m *trus
 
 func (s *Ops) record(ctx context.Context, id *identity.State, m *trust.Machine) error {
 	if len(id.Ledger.Named(m.Site, m.Name)) > 0 {
-		return fault.Newf(fault.Conflict, `the name %s belongs to an enrolled machine: choose another with -node, or run "consul revoke %[1]s"`, m.Name)
+		return fault.Newf(fault.Conflict, `the name %s belongs to an enrolled machine: choose another with -node, or run "consul revoke %s"`,
+			m.Name, shell.Args(m.Name))
 	}
 	if err := cmp.Or(m.Validate(), id.Ledger.CheckRoom(m)); err != nil {
 		return err

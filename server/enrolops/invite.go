@@ -13,6 +13,7 @@ import (
 	"consul.internal/generic"
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -116,7 +117,7 @@ func (s *Ops) checkSite(id *identity.State, i *trust.Invitation) error {
 		return fault.Newf(fault.Conflict, "datacenter %s is revoked, and has not left the WAN pool yet: try again in a minute", name)
 	case enrolled, known && !slices.Contains(unenrolled, i.Node+"."+name):
 		return fault.Newf(fault.Conflict, `datacenter %s exists already: choose another name, or add a server to it with `+
-			`"consul invite -server -datacenter=%[1]s"`, name)
+			`"consul invite -server -datacenter=%s"`, name, shell.Word(name))
 	case id.Branches[name] && !i.Site.Branch:
 		return fault.Newf(fault.Conflict, "%s was the name of a branch, and stays reserved for branches: choose another name", name)
 	case i.Site.Branch && len(unenrolled) > 0:

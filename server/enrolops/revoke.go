@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
@@ -68,7 +69,7 @@ func (s *Ops) revokingNode(ctx context.Context, id *identity.State, in *rpc.Revo
 	case strings.EqualFold(in.Node, id.Self.Name):
 		if err := s.Store.Members().TransferLeadership(ctx, ""); err != nil {
 			return nil, fault.Newf(fault.Conflict, `%s leads its datacenter, and no other server can take over (%v): add one, `+
-				`or run "consul revoke -site=%s" in another datacenter`, in.Node, err, s.Config.Datacenter)
+				`or run "consul revoke -site=%s" in another datacenter`, in.Node, err, shell.Word(s.Config.Datacenter))
 		}
 		return nil, fault.Newf(fault.NotLeader, "the server has handed over its leadership; try again")
 	}
@@ -142,7 +143,8 @@ func (s *Ops) describeRevocation(id *identity.State, revoked *trust.Ledger) *rpc
 		case m.HoldsRoot():
 			warn(`a server outside a branch has the root's key and all tokens, so this does not lock out a thief: see "Stolen machines" in SECURITY.md`)
 		case m.Server && revoked.RevokedSites == nil:
-			warn(`a branch's server can sign certificates for its site: if it was stolen, run "consul revoke -site=` + m.Site.Datacenter + `" at the hub`)
+			warn(`a branch's server can sign certificates for its site: if it was stolen, run "consul revoke -site=` +
+				shell.Word(m.Site.Datacenter) + `" at the hub`)
 		default:
 			warn("tokens that people or programs have used there stay valid until you delete them")
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/shell"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
@@ -44,7 +45,7 @@ func (u *undoWriter) howToStop(v *authz.Filter, in *rpc.UndoRecordsRequest, a hi
 	const shared = "It uses %s, and a block of that token could lock you out. Stop the program itself, and give it a token of its own."
 	switch {
 	case a.Via == history.ViaUpdate:
-		return fmt.Sprintf(`To stop %s, run "consul dns key delete %s".`, a, a.Name)
+		return fmt.Sprintf(`To stop %s, run "consul dns key delete %s".`, a, shell.Args(a.Name))
 	case a.Via != history.ViaToken:
 		return "Stop it first."
 	case a.Accessor == acl.AnonymousID:
@@ -54,11 +55,11 @@ func (u *undoWriter) howToStop(v *authz.Filter, in *rpc.UndoRecordsRequest, a hi
 	case u.isInitialManagement(a.Accessor):
 		return fmt.Sprintf(shared, "the initial management token")
 	}
-	where := ""
+	block := "consul acl token block"
 	if in.Forwarded { // a block applies in one datacenter, and all writes to zones pass through this one
-		where = " -datacenter=" + u.Config.Datacenter
+		block += " -datacenter=" + shell.Word(u.Config.Datacenter)
 	}
-	return fmt.Sprintf(`To stop %s, run "consul acl token block%s -accessor-id=%s".`, a, where, a.Accessor)
+	return fmt.Sprintf(`To stop %s, run "%s -accessor-id=%s".`, a, block, shell.Word(a.Accessor))
 }
 
 // isInitialManagement reports whether a token is that of initial_management, or the oldest management token. The oldest is the
@@ -88,7 +89,7 @@ func (u *undoWriter) noteNoMatch(v *authz.Filter, journal *history.Journal, z *d
 	}
 	zone := dnszone.Display(z.Name)
 	u.note("The history has no change to DNS zone %s%s since %s.", zone, by, s.Since.Format(time.RFC3339Nano))
-	list := fmt.Sprintf(`"consul history -kind=record -name=%s"`, zone)
+	list := fmt.Sprintf(`"consul history -kind=record -name=%s"`, shell.Word(zone))
 	others := journal.Net(z, history.Selection{Since: s.Since}, time.Now()).Selected
 	switch {
 	case len(others) == 0:
@@ -108,9 +109,9 @@ func authorsOf(revisions []*history.Revision) string {
 		text := a.String()
 		switch a.Via {
 		case history.ViaToken:
-			text += " with -token-id=" + a.Accessor
+			text += " with -token-id=" + shell.Word(a.Accessor)
 		case history.ViaUpdate:
-			text += " with -tsig-key=" + a.Name
+			text += " with -tsig-key=" + shell.Word(a.Name)
 		}
 		if slices.Contains(authors, text) {
 			continue

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/internal/notify"
+	"consul.internal/internal/shell"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/condition"
 	"consul.internal/model/promotion"
@@ -279,13 +280,13 @@ func (s *Replicator) peerProblem(datacenter string, o *peer) (problem condition.
 		promoted := o.reply.History.Last().Datacenter
 		return condition.FederationProblem{Datacenter: promoted, Text: fmt.Sprintf(
 			"%[1]s was promoted, and %[2]s does not follow it: %[3]s; "+
-				"if the promotion is right, run in %[2]s: consul federation accept %[1]s; otherwise run in %[4]s: consul federation promote",
-			promoted, own, o.refusal.Reason(), s.Primary())}
+				"if the promotion is right, run in %[2]s: consul federation accept %[5]s; otherwise run in %[4]s: consul federation promote",
+			promoted, own, o.refusal.Reason(), s.Primary(), shell.Args(promoted))}
 	case !s.IsPrimary():
 	case o.reply.Refusal != "":
 		return condition.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
-			"%[1]s does not follow the promotion of %[2]s: %[3]s; run in %[1]s: consul federation accept %[2]s",
-			datacenter, own, o.reply.Refusal.Reason())}
+			"%[1]s does not follow the promotion of %[2]s: %[3]s; run in %[1]s: consul federation accept %[4]s",
+			datacenter, own, o.reply.Refusal.Reason(), shell.Args(own))}
 	case o.reply.Uncopied && o.reply.Primary == own:
 		return condition.FederationProblem{Datacenter: datacenter, Text: fmt.Sprintf(
 			"%[1]s has saved changes that %[2]s has never copied; \"consul federation status\" in %[1]s names the file",

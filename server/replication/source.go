@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
@@ -55,7 +56,7 @@ func (s *Replicator) CheckData(t rpc.Target) error {
 
 func errOtherData(primary string) error {
 	return fault.Newf(fault.Conflict, "the primary datacenter %[1]s does not hold the data that this datacenter has copied from it: "+
-		"restore its snapshot there, or run \"consul federation accept %[1]s\" here to replace the copies", primary)
+		"restore its snapshot there, or run \"consul federation accept %[2]s\" here to replace the copies", primary, shell.Args(primary))
 }
 
 // primaryStatus names the primary datacenter. A consistent request also gets the ID of the local data.

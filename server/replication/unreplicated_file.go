@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/shell"
 	"consul.internal/model/promotion"
 	"consul.internal/server/backend"
 )
@@ -100,15 +101,15 @@ func (s *Replicator) savedFiles() []promotion.SavedChanges {
 }
 
 func (s *Replicator) describeSaved(saved promotion.SavedChanges) string {
-	const remedy = "server %[3]s has them in %[4]s, where those marked Inherited may be outdated; " +
-		"repeat those that you need, then run in %[1]s: consul federation accept %[5]s"
-	text := "changes of the former primary %[1]s were never copied and are undone (%[2]s); " + remedy
-	count := fmt.Sprintf("%d, of which %d are deletions or revocations", saved.Changes, saved.Deletions)
+	text := fmt.Sprintf("changes of the former primary %s were never copied and are undone (%d, of which %d are deletions or revocations)",
+		s.Config.Datacenter, saved.Changes, saved.Deletions)
 	if saved.Copies {
-		text = "%[1]s has replaced or deleted copies that differed from its new or rebuilt primary (%[2]s); " + remedy
-		count = fmt.Sprintf("%d, which may be newer or older", saved.Changes)
+		text = fmt.Sprintf("%s has replaced or deleted copies that differed from its new or rebuilt primary (%d, which may be newer or older)",
+			s.Config.Datacenter, saved.Changes)
 	}
-	return fmt.Sprintf(text, s.Config.Datacenter, count, saved.Node, saved.File, s.Primary())
+	return fmt.Sprintf("%s; server %s has them in %s, where those marked Inherited may be outdated; "+
+		"repeat those that you need, then run in %s: consul federation accept %s",
+		text, saved.Node, saved.File, s.Config.Datacenter, shell.Args(s.Primary()))
 }
 
 // dismissSaved stops reporting the files of unreplicated changes as problems. It does not delete them.

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/shell"
 )
 
 const (
@@ -206,7 +207,7 @@ func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review
 		c.Fail("Warning: the token will not survive a restart of the agent. "+
 			"Set acl.enable_token_persistence = true, restart and repeat this command;\n"+
 			"or write the secret (consul acl token read -accessor-id %s) into acl.tokens: %s.",
-			token.AccessorID, strings.Join(agentKinds(), ", "))
+			shell.Word(token.AccessorID), strings.Join(agentKinds(), ", "))
 	}
 	after, err := reviewAgent(client)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"consul.internal/configs"
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -31,11 +32,12 @@ func checkCommand(unit string, set properties) (l condition.List) {
 		return nil
 	}
 	if err := tryCommand(strings.Fields(line), set.user()); err != nil {
-		l.Add(condition.Degraded, topic, `correct ExecStart in the file that "systemctl cat `+unit+`" shows, and run: sudo systemctl daemon-reload`,
+		l.Add(condition.Degraded, topic,
+			`correct ExecStart in the file that "systemctl cat `+shell.Args(unit)+`" shows, and run: sudo systemctl daemon-reload`,
 			"the agent would not start again with the new command line of the unit %s: %s", unit, strings.Join(strings.Fields(err.Error()), " "))
 		return l
 	}
-	l.Add(condition.Degraded, topic, "run: sudo systemctl restart "+unit,
+	l.Add(condition.Degraded, topic, "run: sudo systemctl restart "+shell.Args(unit),
 		"the new command line of the unit %s takes effect only at a restart", unit)
 	return l
 }

@@ -8,10 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 
 	"consul.internal/configs"
+	"consul.internal/internal/shell"
 )
 
 // Unreadable is a file or directory that the agent needs, and that its user cannot read.
@@ -26,11 +26,7 @@ func (e Unreadable) Error() string {
 
 // Remedy returns the next step.
 func (e Unreadable) Remedy() string {
-	path := e.Path
-	if strings.ContainsAny(path, " '\"$;&|<>()*?\\`") {
-		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	}
-	return fmt.Sprintf("run: sudo chgrp %s %[2]s && sudo chmod g+rX %[2]s", e.User.Group, path)
+	return "run: sudo chgrp " + shell.Args(e.User.Group, e.Path) + " && sudo chmod g+rX " + shell.Args(e.Path)
 }
 
 // Unreadable returns the files of s that u cannot read, or the directories that block u's access to them.

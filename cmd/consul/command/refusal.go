@@ -15,6 +15,7 @@ import (
 	"consul.internal/agent/identity"
 	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 )
 
 // This file adds the next step to every refusal that a command prints. The transport notes each reply with the status 403, and
@@ -118,7 +119,8 @@ func (who asker) nextStep(path string, reason fault.Reason, text string) string 
 		return ""
 	case who.own != nil && service != nil && strings.HasPrefix(path, "/v1/agent/"):
 		return fmt.Sprintf("This machine may not register that service. %s. Allow the service there:\n"+
-			"    sudo consul allow -datacenter=%s -service=%s %s", whereManagement, who.own.Datacenter, service[1], who.own.Node)
+			"    sudo consul allow -datacenter=%s -service=%s %s", whereManagement,
+			shell.Word(who.own.Datacenter), shell.Word(service[1]), shell.Args(who.own.Node))
 	case who.own != nil && who.withheldAt != "":
 		return fmt.Sprintf("Root may read the cluster's state and operate this machine, but this needs another token.\n"+
 			"%s. Commands send it only to %s by themselves. If this is that machine, add: -http-addr=%s -token-file=%s",
@@ -126,7 +128,7 @@ func (who asker) nextStep(path string, reason fault.Reason, text string) string 
 	case who.own != nil:
 		there := "Run the command there with sudo"
 		if who.canAddress {
-			there += " and -datacenter=" + who.own.Datacenter
+			there += " and -datacenter=" + shell.Word(who.own.Datacenter)
 		}
 		return fmt.Sprintf("Root may read the cluster's state and operate this machine, but this needs another token.\n"+
 			"%s. %s, or give a token with that right in -token-file.", whereManagement, there)

@@ -13,6 +13,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/shell"
 	"consul.internal/model/dnszone"
 )
 
@@ -78,13 +79,13 @@ func (a agent) reportCopy(z dnszone.Description) error {
 		return nil
 	case z.Copy.Error != "":
 		a.c.Fail("It could not be copied: %s", z.Copy.Error)
-		a.c.Fail(`The leader keeps trying, and "consul dns zone status %s" shows the result.`, z.Name)
+		a.c.Fail(`The leader keeps trying, and "consul dns zone status %s" shows the result.`, shell.Args(z.Name))
 		if z.Copy.Transferred == 0 {
 			a.c.Fail("Until then, its names are answered with SERVFAIL.")
 		}
 		return errDeclined
 	case z.Copy.Transferred == 0:
-		a.c.Say(`The first transfer is still running, and "consul dns zone status %s" shows its result.`, z.Name)
+		a.c.Say(`The first transfer is still running, and "consul dns zone status %s" shows its result.`, shell.Args(z.Name))
 		return nil
 	}
 	a.c.Say("It has %s with the serial %d, copied from %s.", records(z.Records), z.Serial, cmp.Or(z.Copy.From, "a backup"))
@@ -159,7 +160,7 @@ command fails if another transfer is held by now. It needs operator:write.
 			}
 			held := z.Copy.Held
 			if held.ID == "" || held.ID != args[1] {
-				return fmt.Errorf(`no transfer with the ID %q is held: see "consul dns zone status %s"`, args[1], z.Name)
+				return fmt.Errorf(`no transfer with the ID %q is held: see "consul dns zone status %s"`, args[1], shell.Args(z.Name))
 			}
 			c.Say("The transfer from %s has the serial %d, and would delete %d of %s.", held.From, held.Serial, held.Deletes, records(z.Records))
 			return gate.End()

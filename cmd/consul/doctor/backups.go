@@ -4,6 +4,8 @@ import (
 	"context"
 	"os"
 	"time"
+
+	"consul.internal/internal/shell"
 )
 
 // backups checks a server's automatic backups. If the agent is running, its settings take precedence over the configuration files.
@@ -42,6 +44,7 @@ func (p *checker) backups(context.Context) {
 		p.advise("backups", look, "%s", problem)
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o022 != 0 {
-		p.advise("backups", "chmod 700 "+path, "other users can replace the archives in %s (mode %04o)", path, info.Mode().Perm())
+		p.advise("backups", "chmod 700 "+shell.Args(path),
+			"other users can replace the archives in %s (mode %04o)", path, info.Mode().Perm())
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -287,7 +288,8 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 		}
 	}
 	if measured {
-		p.fault("wan", advice+"; consul federation status -datacenter="+dc+" shows other causes", "%s has no path to this datacenter", dc)
+		p.fault("wan", advice+"; consul federation status -datacenter="+shell.Word(dc)+" shows other causes",
+			"%s has no path to this datacenter", dc)
 		return false
 	}
 	p.fault("wan", advice, "the servers of %s do not reach this server: they have no round-trip time for it", dc)

@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/httpapi/situation"
+	"consul.internal/internal/shell"
 )
 
 // electionTime is how long to wait for a leader before reporting a fault.
@@ -101,7 +102,7 @@ func (p *checker) membership(ctx context.Context) {
 		}
 		cure := "check that machine"
 		if p.hasLeader { // without a leader, the member may be needed to regain a quorum
-			cure += "; if it will not return: consul force-leave " + m.Name
+			cure += "; if it will not return: consul force-leave " + shell.Args(m.Name)
 		}
 		p.advise("agent", cure, "member %s at %s has failed", m.Name, m.Addr)
 	}

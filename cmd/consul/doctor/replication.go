@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 
+	"consul.internal/internal/shell"
 	"consul.internal/rpc"
 )
 
@@ -20,7 +21,7 @@ func (p *checker) replication(ctx context.Context) {
 	case primary.ReplicationStopped:
 		dc := primary.Datacenter
 		p.fault("replication",
-			"restore a snapshot in "+dc+"; or, to replace the copies with its current data, run: consul federation accept "+dc,
+			"restore a snapshot in "+dc+"; or, to replace the copies with its current data, run: consul federation accept "+shell.Args(dc),
 			"replication is stopped: the primary datacenter %s does not hold the data that this datacenter has copied from it", dc)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	machineresolver "consul.internal/cmd/consul/resolver"
+	"consul.internal/internal/shell"
 	"consul.internal/model/upstream"
 )
 
@@ -87,7 +88,7 @@ func (p *checker) localResolver(ctx context.Context) {
 		}
 		p.advise("dns", p.orSwitch(cure),
 			"names under %s can only be resolved by querying the agent directly (dig @%s -p %d): no local resolver forwards them",
-			domain, at.Addr(), at.Port())
+			domain, shell.Word(at.Addr().String()), at.Port())
 		return
 	}
 	cure := fmt.Sprintf("write into %s:\n%s\nthen: %s", r.write, r.text, r.reload)

@@ -3,10 +3,10 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/configentry"
 )
 
@@ -23,8 +23,8 @@ func (p *checker) waitingEntries(ctx context.Context) {
 			return // the agent runs an earlier release
 		}
 		for _, e := range waiting {
-			name := "'" + strings.ReplaceAll(e.Name, "'", `'\''`) + "'"
-			p.advise("routing", fmt.Sprintf("to activate it, run: consul config read -kind %s -name %s | consul config write -", kind, name),
+			read := fmt.Sprintf("consul config read -kind %s -name %s", shell.Word(kind), shell.Word(e.Name))
+			p.advise("routing", "to activate it, run: "+read+" | consul config write -",
 				"%s %q was stored before all servers ran release 0.3.0, so it does not yet split, place or balance connections",
 				kind, e.Name)
 		}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"consul.internal/internal/shell"
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/untrusted"
 )
@@ -126,7 +127,8 @@ func (p *checker) data(context.Context) {
 func (p *checker) checkNewDataDir(dir string) {
 	parent := filepath.Dir(dir)
 	if info, err := os.Stat(parent); err != nil || !info.IsDir() {
-		p.fault("data", "create it: install -d -m 0700 -o consul -g consul "+dir, "neither %s nor the directory above it exists", dir)
+		p.fault("data", "create it: install -d -m 0700 -o consul -g consul "+shell.Args(dir),
+			"neither %s nor the directory above it exists", dir)
 		return
 	}
 	p.ok("data", "%s does not exist yet", dir)
@@ -137,13 +139,13 @@ func (p *checker) checkNewDataDir(dir string) {
 // other users can read or write.
 func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	if mode := info.Mode().Perm(); mode&0o022 != 0 {
-		p.fault("data", "chmod 700 "+dir, "%s can be changed by other users (mode %04o)", dir, mode)
+		p.fault("data", "chmod 700 "+shell.Args(dir), "%s can be changed by other users (mode %04o)", dir, mode)
 	} else if mode&0o077 != 0 {
-		p.advise("data", "chmod 700 "+dir, "%s can be read by other users (mode %04o)", dir, mode)
+		p.advise("data", "chmod 700 "+shell.Args(dir), "%s can be read by other users (mode %04o)", dir, mode)
 	}
 	owner, known := uid(info)
 	if me := os.Geteuid(); known && me != 0 && owner != uint32(me) {
-		p.fault("data", "run this command with sudo; if the agent should run as this user: chown -R "+strconv.Itoa(me)+" "+dir,
+		p.fault("data", "run this command with sudo; if the agent should run as this user: chown -R "+shell.Args(strconv.Itoa(me), dir),
 			"%s belongs to user %d, but this command runs as user %d", dir, owner, me)
 		return
 	}
@@ -163,7 +165,7 @@ func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist): // a running agent may delete files during the walk
 		p.fault("data", "run consul doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
 	case len(strange) > 0:
-		p.fault("data", "chown -R --reference="+dir+" "+dir,
+		p.fault("data", "chown -R --reference="+shell.Word(dir)+" "+shell.Args(dir),
 			"%d files in %s do not belong to the owner of the directory, such as %s; was the agent started as root?",
 			len(strange), dir, strange[0])
 	}
@@ -181,7 +183,7 @@ func (p *checker) checkSpace(dir string) {
 	r, err := p.room(dir)
 	switch {
 	case err != nil:
-		p.advise("data", "check with: df "+dir, "could not read the free space: %v", err)
+		p.advise("data", "check with: df "+shell.Args(dir), "could not read the free space: %v", err)
 	case r.bytes < minSpace:
 		p.fault("data", cure, "%s has %d MiB of free space", dir, r.bytes>>20)
 	case r.bytes < enoughSpace:
@@ -257,7 +259,7 @@ func (p *checker) certificates(context.Context) {
 	if err != nil {
 		p.fault("certificates",
 			"correct the file, or create new certificates: consul tls ca create; consul tls cert create -server -dc "+
-				p.Node.Datacenter, "%v", err)
+				shell.Word(p.Node.Datacenter), "%v", err)
 		return
 	}
 	bad := false
@@ -266,7 +268,7 @@ func (p *checker) certificates(context.Context) {
 		case settings.IsCertificateWarning(w):
 			bad = true
 			p.fault("certificates",
-				"create a new one: consul tls cert create -server -dc "+p.Node.Datacenter+
+				"create a new one: consul tls cert create -server -dc "+shell.Word(p.Node.Datacenter)+
 					" (-client on client agents), replace the file and run: consul reload", "%s", w)
 		default:
 			p.advise("certificates", "see the tls block of the configuration", "%s", w)

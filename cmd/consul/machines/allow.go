@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/shell"
 	"consul.internal/model/extcheck"
 	"consul.internal/model/trust"
 )
@@ -97,7 +98,7 @@ func agentToken(c *command.Command, client *api.Client, name string) (*trust.Mac
 		if t != nil && t.Local && slices.ContainsFunc(t.NodeIdentities, isNode(own)) {
 			return &m, t, nil
 		}
-		hint = "if you mean the machine in " + m.Site.Datacenter + ", give -datacenter=" + m.Site.Datacenter
+		hint = "if you mean the machine in " + m.Site.Datacenter + ", give -datacenter=" + shell.Word(m.Site.Datacenter)
 	}
 	return nil, nil, command.Failure("Error: this datacenter has no enrolled machine %q: %s", name, hint)
 }
@@ -146,7 +147,8 @@ func sayAllowed(c *command.Command, m *trust.Machine, t *api.ACLToken) {
 		c.Say("Other nodes that it may write: %s", strings.Join(nodes, ", "))
 	}
 	if len(t.Policies)+len(t.Roles)+len(t.TemplatedPolicies) > 0 {
-		c.Say(`Its token also has policies or roles: see "consul acl token read -datacenter=%s -accessor-id=%s".`, m.Site.Datacenter, t.AccessorID)
+		c.Say(`Its token also has policies or roles: see "consul acl token read -datacenter=%s -accessor-id=%s".`,
+			shell.Word(m.Site.Datacenter), shell.Word(t.AccessorID))
 	}
 }
 

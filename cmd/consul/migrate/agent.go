@@ -7,6 +7,7 @@ import (
 	"consul.internal/cmd/consul/migrate/takeover"
 	"consul.internal/configs"
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/internal/shell"
 )
 
 func agentCommand(a *command.App) *command.Command {
@@ -73,7 +74,8 @@ could not be converted.`)
 		if o.DryRun {
 			c.Say("Dry run: nothing was written.")
 		} else {
-			c.Say("Wrote %s and %s. Stop the old agent, then start: consul agent -config-dir=%[1]s", o.NewConfigDir, o.NewDataDir)
+			c.Say("Wrote %s and %s. Stop the old agent, then start: consul agent -config-dir=%s",
+				o.NewConfigDir, o.NewDataDir, shell.Word(o.NewConfigDir))
 		}
 		if len(r.Lost) > 0 {
 			return command.Exit(2)

@@ -15,6 +15,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/preview"
 	"consul.internal/model/query"
@@ -165,7 +166,7 @@ func queryExecuteCommand(a *command.App) *command.Command {
 		case *asJSON:
 			c.JSON(out, "    ")
 		case len(out.Nodes) == 0:
-			c.Fail("No instance of %s matches; \"consul explain %s.query.consul\" says why", out.Service, args[0])
+			c.Fail("No instance of %s matches; \"consul explain %s\" says why", out.Service, shell.Args(args[0]+".query.consul"))
 		default:
 			rows := [][]string{{"Node", "ID", "Address", "Datacenter", "Status"}}
 			for _, n := range out.Nodes {

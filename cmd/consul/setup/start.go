@@ -18,6 +18,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/internal/durable"
+	"consul.internal/internal/shell"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/condition"
 	"consul.internal/model/trust"
@@ -30,8 +31,8 @@ const (
 
 func systemctl(ctx context.Context, verb, unit string) error {
 	if out, err := exec.CommandContext(ctx, "systemctl", verb, unit).CombinedOutput(); err != nil {
-		return fmt.Errorf(`"systemctl %s %s" failed (%s): see "journalctl -u %[2]s", and repeat this command`,
-			verb, unit, cmp.Or(strings.Join(strings.Fields(string(out)), " "), err.Error()))
+		return fmt.Errorf(`"systemctl %s %s" failed (%s): see "journalctl -u %s", and repeat this command`,
+			verb, unit, cmp.Or(strings.Join(strings.Fields(string(out)), " "), err.Error()), shell.Word(unit))
 	}
 	return nil
 }
@@ -109,7 +110,7 @@ func (s *setup) startUnit(ctx context.Context, id *trust.Identity, settings *con
 	if err := await(ctx, answers); err != nil {
 		return err
 	}
-	s.Say("DNS answers: dig @%s -p %d %s", at.Addr(), at.Port(), name)
+	s.Say("DNS answers: dig @%s -p %d %s", shell.Word(at.Addr().String()), at.Port(), shell.Args(name))
 	if s.useResolver || s.resolver.IsOn() { // a new enrolment may have another domain, and has replaced the recursors of an old one
 		if err := s.resolver.On(ctx); err != nil {
 			return fmt.Errorf("the agent is enrolled and runs, but the machine's resolver could not be turned on: %w", err)
@@ -158,9 +159,9 @@ func await(ctx context.Context, try func(context.Context) error) error {
 func (s *setup) sayHowToStart(id *trust.Identity, settings *configs.Settings) {
 	switch {
 	case !s.existing:
-		s.Say("Start the agent:\n    consul agent -config-dir=%s", s.configDir)
+		s.Say("Start the agent:\n    consul agent -config-dir=%s", shell.Word(s.configDir))
 		s.Say("Before you run other commands, set these variables:\n    export CONSUL_HTTP_ADDR=%s CONSUL_HTTP_TOKEN_FILE=%s %s=%s",
-			httpAddress(settings), s.tokenFile, command.IdentityDirEnv, s.identityDir)
+			shell.Word(httpAddress(settings)), shell.Word(s.tokenFile), shell.Args(command.IdentityDirEnv), shell.Word(s.identityDir))
 	case mustLead(id):
 		s.Say(`Restart the agent. Then make it the leader with "consul operator raft transfer-leader -id=ID".`)
 	default:

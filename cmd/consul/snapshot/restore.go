@@ -173,7 +173,7 @@ func (r *restorer) savePresent() error {
 	if err := errors.Join(saveSnapshot(content, file), content.Close()); err != nil {
 		return err
 	}
-	r.Fail("Saved the present state (index %d). To go back: consul snapshot restore %s%s", meta.LastIndex, r.partFlags(), file)
+	r.Fail("Saved the present state (index %d). To go back: %s", meta.LastIndex, r.restoreCommand(file))
 	return nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/cmd/consul/migrate"
 	"consul.internal/cmd/consul/migrate/clustercopy"
+	"consul.internal/internal/shell"
 )
 
 // part holds the flags that limit a restore to some kinds.
@@ -180,20 +181,20 @@ func applyPart(display *migrate.Display, plans []*clustercopy.Plan) (refused int
 	return refused, nil
 }
 
-// partFlags returns the "snapshot restore" flags that the user needs to undo this partial restore from the backup file.
-func (r *restorer) partFlags() string {
+// restoreCommand returns the command that undoes this restore from the backup file.
+func (r *restorer) restoreCommand(file string) string {
 	if r.only == "" {
-		return ""
+		return "consul snapshot restore " + shell.Args(file)
 	}
-	flags := "-only=" + strings.ReplaceAll(r.only, " ", "")
+	line := "consul snapshot restore -only=" + shell.Word(strings.ReplaceAll(r.only, " ", ""))
 	if r.prefix != "" {
-		flags += " -prefix='" + strings.ReplaceAll(r.prefix, "'", `'\''`) + "'"
+		line += " -prefix=" + shell.Word(r.prefix)
 	}
 	if r.prune && (strings.Contains(r.only, "tokens") || strings.Contains(r.only, "acls")) {
-		flags += " -force"
+		line += " -force"
 	}
 	if dc := r.Flags.Lookup("datacenter"); dc != nil && dc.Value.String() != "" {
-		flags += " -datacenter=" + dc.Value.String()
+		line += " -datacenter=" + shell.Word(dc.Value.String())
 	}
-	return flags + " "
+	return line + " " + shell.Args(file)
 }

@@ -183,7 +183,7 @@ func TestRestoreKeys(t *testing.T) {
 		t.Fatal("a dry run or a damaged archive has changed keys")
 	}
 	s.run(0, restore+"-backup=b.snap a.snap", `only here: keys "app/new"`, "Changed: 1. Skipped: 2.",
-		"To go back: consul snapshot restore -only=keys -prefix='app/' b.snap")
+		"To go back: consul snapshot restore -only=keys -prefix=app/ b.snap")
 	s.run(0, "kv get app/new", "new")
 	s.run(0, restore+"-prune a.snap", "Changed: 2. Skipped: 3.")
 	if got := s.run(0, "kv get -recurse"); got != "app/changed:old\napp/lock:new\napp/locked-now:new\napple:new\n" {

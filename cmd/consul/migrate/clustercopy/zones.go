@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"consul.internal/internal/shell"
 	"consul.internal/internal/snapfile"
 	"consul.internal/model/dnszone"
 )
@@ -132,7 +133,7 @@ func planSettings(b *dnszone.Batch, saved, present *dnszone.Zone) (Action, strin
 	switch was, is := saved.Settings.Type(), present.Settings.Type(); {
 	case was != is:
 		return Blocked, fmt.Sprintf(`it was a %s zone, and is a %s one: to bring it back, run "consul dns zone delete %s" and restore again`,
-			was, is, dnszone.Display(saved.Name))
+			was, is, shell.Args(dnszone.Display(saved.Name)))
 	case saved.Settings.Same(present.Settings):
 		return "", ""
 	}

@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/shell"
 	"github.com/hashicorp/go-uuid"
 )
 
@@ -108,7 +109,7 @@ func (c *conversion) checkUnit(s *configs.Settings) {
 	}
 	if c.owner != nil && c.owner.Uid == 0 {
 		c.differs("the new directories belong to root, like the old data: "+
-			"for the unit consul@.service, run \"chgrp -R consul %s\"", c.NewConfigDir)
+			"for the unit consul@.service, run \"chgrp -R consul %s\"", shell.Args(c.NewConfigDir))
 	}
 }
 
