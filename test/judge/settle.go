@@ -61,6 +61,7 @@ func (w *world) settle() {
 	w.by(Addresses, healed+followLimit, w.catalogsHaveMachines)
 	w.by(Addresses, healed+poolLimit, w.poolHasServers)
 	w.by(Status, max(healed+2*followLimit, w.now()+followLimit), w.statusIsRight)
+	w.by(G5, w.now(), w.haveOneHistory)
 	w.by(Readiness, w.now()+followLimit, w.allAreReady)
 	w.by(Status, w.now()+followLimit, w.lastingFaultsAreShown)
 	if w.layout.Enrolled {
@@ -109,6 +110,17 @@ func (w *world) takesWrites(m *machine) error {
 	defer cancel()
 	_, err := w.operate(ctx, m, http.MethodPut, "/v1/kv/probe", nil)
 	return err
+}
+
+// haveOneHistory checks that no server has seen a fork. All disks of a datacenter go back to the same instant, so no step causes one.
+func (w *world) haveOneHistory() error {
+	for dc := range w.layout.datacenters() {
+		m := w.servers(dc)[0]
+		if reports := m.agent.Store.Forks().Reports(w.t.Context()); len(reports) > 0 {
+			return fmt.Errorf("%s reports a second history: %+v", m, reports)
+		}
+	}
+	return nil
 }
 
 // eachLeads makes each server the leader in turn, and writes (G11). A new server first needs 10 s to get its vote.
