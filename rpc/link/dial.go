@@ -62,7 +62,7 @@ type target struct {
 	failures    int
 	peer        Peer // the server that has answered last
 	problem     string
-	// duplicate is set if the last attempt reached a server that already has a link. expedited is set if the last attempt stalled
+	// duplicate is set if the last server that answered already had a link. expedited is set if the last attempt stalled
 	// under the shortened timeout, so the next attempt gets the full timeout.
 	duplicate, expedited bool
 }
@@ -226,7 +226,7 @@ func (s *Links) dialDue() time.Duration {
 			t = &target{host: host}
 			s.targets[addr] = t
 		}
-		if t.duplicate && !s.leads(addr) { // the existing link has ended, so cancel the long backoff
+		if t.duplicate && !t.busy && !s.leads(addr) { // the existing link has ended, so cancel the long backoff
 			t.duplicate, t.next = false, time.Time{}
 		}
 		if left := time.Until(t.next); left > 0 {
@@ -258,7 +258,8 @@ func (s *Links) attempt(addr string, t *target, limit time.Duration) {
 		t.failures = 0
 	}
 	t.busy, t.established, t.problem = false, time.Time{}, ""
-	t.duplicate, t.expedited = errors.Is(err, errLinked), errors.Is(err, errStalled) && limit == dialTimeout
+	t.duplicate = errors.Is(err, errLinked) || (t.duplicate && err != nil) // what has broken the link may have broken this attempt too
+	t.expedited = errors.Is(err, errStalled) && limit == dialTimeout
 	t.failures++
 	longest := pauseAlone
 	_, final := errors.AsType[refusal](err)

@@ -351,6 +351,31 @@ func TestBreakWhileServerIsMissing(t *testing.T) {
 	})
 }
 
+// TestBreakDuringSearch breaks the only link in the handshake that looks for another server at its address. The next attempt must
+// follow that handshake's timeout without a backoff.
+func TestBreakDuringSearch(t *testing.T) {
+	withLab(t, func(l *lab) {
+		l.start(spec{ip: "10.0.0.1", dc: "hub", id: "a"})
+		var armed atomic.Bool
+		stalled := make(chan struct{}, 1)
+		site := l.start(spec{ip: "10.1.0.1", dc: "site", hubs: []string{hubAddr}, wrap: func(c net.Conn) net.Conn {
+			if armed.Swap(false) {
+				l.net.Strand("10.1.0.1", "10.0.0.1")
+				stalled <- struct{}{}
+			}
+			return c
+		}})
+		time.Sleep(time.Second)
+		site.SetServers([]Server{{Datacenter: "hub", ID: "a", Alive: true}, {Datacenter: "hub", ID: "b", Alive: true}})
+		time.Sleep(time.Minute)
+		armed.Store(true)
+		<-stalled
+		if time.Sleep(dialTimeout + 200*time.Millisecond); site.up() != 1 {
+			l.t.Errorf("the site has %+v", site.status())
+		}
+	})
+}
+
 // TestStalledHandshake lets a NAT lose its table twice: once with the link, and once with the handshake of the next one.
 func TestStalledHandshake(t *testing.T) {
 	withLab(t, func(l *lab) {
