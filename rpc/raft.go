@@ -131,6 +131,7 @@ type RaftHistoryRequest struct {
 type RaftHistoryReply struct {
 	ClusterID string
 	Server    lineage.Server
+	Names     map[string]string // the node names of Server.Voters by ID, which a server with an old disk may not know
 	Epoch     uint64
 	Dropped   *DroppedHistory `cbor:",omitempty"` // nil unless the cluster has yet to exceed a history that this server has dropped
 	Report    lineage.Report

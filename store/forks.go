@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -103,7 +104,7 @@ func (f *Forks) round(losing bool) (v lineage.Verdict, busy bool) {
 		f.setRefused(id, slices.Contains(v.Rivals, id))
 	}
 	f.doomed.Store(v.Doomed || v.Winner != nil)
-	busy = f.noteRound(v, outdated)
+	busy = f.noteRound(v, outdated, answers)
 	if v.Winner != nil && losing {
 		f.giveWay(n, v, answers[v.Winner.ID].Epoch)
 		return lineage.Verdict{}, true
@@ -114,7 +115,7 @@ func (f *Forks) round(losing bool) (v lineage.Verdict, busy bool) {
 
 // noteRound keeps what a round has found for Reports. outdated lists the servers whose release cannot answer. It reports whether
 // a fork is still open.
-func (f *Forks) noteRound(v lineage.Verdict, outdated []string) bool {
+func (f *Forks) noteRound(v lineage.Verdict, outdated []string, answers map[string]*rpc.RaftHistoryReply) bool {
 	var rivals, unable []string
 	f.mu.Lock()
 	for id, heard := range f.refused {
@@ -130,23 +131,35 @@ func (f *Forks) noteRound(v lineage.Verdict, outdated []string) bool {
 		}
 	}
 	f.mu.Unlock()
-	open := lineage.Report{Rivals: f.names(rivals), Missing: f.names(v.Missing), RefusesWrites: v.Doomed, Outdated: f.names(unable)}
+	known := map[string]string{}
+	for _, r := range answers {
+		maps.Copy(known, r.Names)
+	}
+	names := func(ids []string) (names []string) {
+		for _, id := range ids {
+			names = append(names, cmp.Or(f.nameOf(id), known[id], id))
+		}
+		slices.Sort(names)
+		return names
+	}
+	open := lineage.Report{Rivals: names(rivals), Missing: names(v.Missing), RefusesWrites: v.Doomed, Outdated: names(unable)}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.open = open
 	return len(v.Rivals)+len(rivals)+len(unable) > 0
 }
 
-// names returns the sorted node names of servers. A server that the pool does not know is listed by its ID.
-func (f *Forks) names(ids []string) []string {
-	names := slices.Clone(ids)
+// nameOf returns a server's node name from the pool or the catalog, or "".
+func (f *Forks) nameOf(id string) string {
 	for _, c := range f.s.deps.Pool() {
-		if i := slices.Index(ids, c.ID); i >= 0 {
-			names[i] = c.Name
+		if c.ID == id {
+			return c.Name
 		}
 	}
-	slices.Sort(names)
-	return names
+	if node, ok := f.s.state.Node(id); ok {
+		return node.Name
+	}
+	return ""
 }
 
 // describe returns this server's history, without its report. n is nil while raft is not running.
@@ -169,7 +182,12 @@ func (f *Forks) Answer(in *rpc.RaftHistoryRequest) *rpc.RaftHistoryReply {
 	n := f.s.node.Load()
 	out := f.describe(n)
 	out.Server.Collides = f.s.lineage.entry(n, in.Lineage.Tip.Index).Collides(in.Lineage.Tip)
-	out.Report = f.report()
+	out.Report, out.Names = f.report(), map[string]string{}
+	for _, id := range out.Server.Voters {
+		if name := f.nameOf(id); name != "" {
+			out.Names[id] = name
+		}
+	}
 	forked := out.Server.Collides || lineage.Fork(out.Server.Lineage, in.Lineage) > 0
 	if !f.s.isForeign(in.ClusterID) && (forked || (in.Dropped && f.s.IsLeader())) {
 		notify.Signal(f.wake)
@@ -181,7 +199,7 @@ func (f *Forks) report() lineage.Report {
 	f.mu.Lock()
 	r := f.open
 	f.mu.Unlock()
-	r.Node, r.Saved = f.names([]string{f.s.cfg.NodeID})[0], f.savedHistories()
+	r.Node, r.Saved = cmp.Or(f.nameOf(f.s.cfg.NodeID), f.s.cfg.NodeID), f.savedHistories()
 	return r
 }
 
