@@ -1,6 +1,7 @@
 package daemon_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/agent/identity"
 	"consul.internal/model/trust"
 )
 
@@ -17,13 +19,7 @@ func TestFirstServerPutBack(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		f.enrol("web1", trust.Client, "fra")
 		f.enrol("ams1", trust.NewDatacenter, "ams")
-		first, image := f.nodes["fra1"], f.t.TempDir()
-		folders := map[string]string{first.dir: filepath.Join(image, "data"), f.identityDir("fra1"): filepath.Join(image, "identity")}
-		mustSucceed(f.t, f.stop(first))
-		for dir, copied := range folders {
-			mustSucceed(f.t, os.CopyFS(copied, os.DirFS(dir)))
-		}
-		mustSucceed(f.t, f.start(first))
+		first, putBack := f.nodes["fra1"], f.takeImage("fra1")
 		f.enrol("fra2", trust.Server, "fra")
 		f.enrol("fra3", trust.Server, "fra")
 		f.wait(15 * time.Second) // until both vote
@@ -45,12 +41,8 @@ func TestFirstServerPutBack(t *testing.T) {
 		wantDB("web1", "10.9.0.1")
 		wantDB("ams1", "10.9.0.1")
 
-		mustSucceed(f.t, f.kill(first), f.kill(f.nodes["fra2"]), f.kill(f.nodes["fra3"]))
-		first.end.Wait()
-		for dir, copied := range folders {
-			mustSucceed(f.t, os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(copied)))
-		}
-		mustSucceed(f.t, f.start(first))
+		mustSucceed(f.t, f.kill(f.nodes["fra2"]), f.kill(f.nodes["fra3"]))
+		putBack()
 		for i := range 100 { // the second history overtakes the first, so that agents accept it
 			f.must("fra1", fmt.Sprint("PUT /v1/kv/key", i), "")
 		}
@@ -59,7 +51,7 @@ func TestFirstServerPutBack(t *testing.T) {
 		wantDB("ams1", "10.9.0.2")
 
 		mustSucceed(f.t, f.start(f.nodes["fra2"]))
-		f.wantText("fra1", f.root, "GET /v1/operator/raft/forks", `"RefusesWrites":true`)
+		f.wantText("fra1", f.root, "GET /v1/operator/raft/forks", `"Node":"fra1","Rivals":["fra2"],"Missing":["fra3"],"RefusesWrites":true`)
 		mustSucceed(f.t, f.start(f.nodes["fra3"]))
 		for _, at := range f.order {
 			wantDB(at, "10.9.0.1")
@@ -75,5 +67,50 @@ func TestFirstServerPutBack(t *testing.T) {
 		if got := f.must("web1", "GET /v1/operator/raft/forks", ""); strings.TrimSpace(got) != `{"Servers":[]}` {
 			f.t.Errorf("after the file is gone, the servers report %s", got)
 		}
+	})
+}
+
+// TestImageFromBeforeFirstStart puts the first server back to an image without raft data, so that it founds a second cluster.
+// Emptying its data directory must then bring it back, as the manual says.
+func TestImageFromBeforeFirstStart(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		first, founder := f.nodes["fra1"], f.identity("fra1")
+		f.enrol("fra2", trust.Server, "fra")
+		f.enrol("fra3", trust.Server, "fra")
+		f.wait(15 * time.Second) // until both vote
+		f.must("fra2", "PUT /v1/kv/precious", "yes")
+		mustSucceed(f.t, f.stop(first), os.RemoveAll(first.dir), os.RemoveAll(f.identityDir("fra1")))
+		mustSucceed(f.t, identity.Save(f.identityDir("fra1"), founder), f.start(first))
+		f.wantText("fra2", f.root, "GET /v1/agent/status", "servers of another cluster are in the pool: fra1")
+		f.wait(10 * time.Second)
+		mustSucceed(f.t, f.stop(first), os.RemoveAll(first.dir), f.start(first))
+		f.must("fra1", "GET /v1/kv/precious?stale", "")
+	})
+}
+
+// TestRootReplacedOnOldImage replaces the root on a first server that was put back, which locks out the two intact servers.
+func TestRootReplacedOnOldImage(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		putBack := f.takeImage("fra1")
+		f.enrol("fra2", trust.Server, "fra")
+		f.enrol("fra3", trust.Server, "fra")
+		f.wait(15 * time.Second) // until both vote
+		f.must("fra2", "PUT /v1/kv/precious", "yes")
+		mustSucceed(f.t, f.kill(f.nodes["fra2"]), f.kill(f.nodes["fra3"]))
+		putBack()
+		f.must("fra1", "PUT /v1/enrolment/replace-root", "{}")
+		f.wait(time.Minute) // the gossip key changes
+		mustSucceed(f.t, f.start(f.nodes["fra2"]), f.start(f.nodes["fra3"]))
+		f.wantText("fra2", f.root, "GET /v1/agent/status", "server fra1 refuses this server")
+
+		mustSucceed(f.t, f.stop(f.nodes["fra1"]))
+		f.must("fra2", "PUT /v1/enrolment/revoke", `{"Node": "fra1"}`)
+		f.must("fra2", "GET /v1/kv/precious", "")
+		f.eventually("the end of the report", func() error {
+			if status := f.must("fra2", "GET /v1/agent/enrolment", ""); strings.Contains(status, "RefusingServers") {
+				return errors.New(status)
+			}
+			return nil
+		})
 	})
 }

@@ -71,6 +71,7 @@ type Keeper struct {
 	skew         atomic.Pointer[skew]
 	laterRoot    atomic.Pointer[laterRoot]
 	olderServer  atomic.Pointer[string]
+	refusing     atomic.Pointer[[]*trust.Machine] // the silent servers of this site that refused the last exchange
 
 	mu        sync.Mutex // serializes changes, and guards the fields below
 	unsaved   bool

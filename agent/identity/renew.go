@@ -165,20 +165,30 @@ func (k *Keeper) askSilentServers(ctx context.Context) {
 		} else if time.Now().Before(due) {
 			continue
 		}
+		var refusing []*trust.Machine
 		for _, addr := range silent {
-			k.askServer(ctx, addr)
+			if peer := k.askServer(ctx, addr); peer != nil {
+				refusing = append(refusing, peer)
+			}
 		}
+		k.refusing.Store(&refusing)
 		round++
 		due = time.Now().Add(sleep.Backoff(round, lookEvery, silentPause))
 	}
 }
 
-// askServer makes an exchange with the server of this machine's site at addr.
-func (k *Keeper) askServer(ctx context.Context, addr string) {
+// askServer makes an exchange with the server of this machine's site at addr. It returns that server if it refuses this machine.
+func (k *Keeper) askServer(ctx context.Context, addr string) (refusing *trust.Machine) {
 	own := k.State().Self.Site.Datacenter
-	if peer, out, err := k.exchangeAt(ctx, k.deps.Dial, addr, own); err == nil {
+	peer, out, err := k.exchangeAt(ctx, k.deps.Dial, addr, own)
+	_, stale := errors.AsType[staleRefusal](err)
+	switch {
+	case err == nil:
 		k.accept(ctx, own, peer, out)
+	case peer != nil && (stale || errors.Is(err, fault.Denied)):
+		return peer.Machine
 	}
+	return nil
 }
 
 // awaitNews returns when another exchange is needed. A failed call counts too, because outdated keys may be its cause.

@@ -63,4 +63,12 @@ func (k *Keeper) describeRollback(s *State, out *trust.Status) {
 	if server := k.olderServer.Load(); server != nil && len(k.deps.LivePorts()) == 0 {
 		out.OlderServer = *server
 	}
+	// A server with a leader is in good standing, so the server that refuses it has gone its own way.
+	if refusing := k.refusing.Load(); refusing != nil && s.Self.Server && k.deps.HasLeader() {
+		for _, m := range *refusing {
+			if !s.Ledger.IsRevoked(m) {
+				out.RefusingServers = append(out.RefusingServers, m.Name)
+			}
+		}
+	}
 }

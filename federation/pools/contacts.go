@@ -76,10 +76,13 @@ func (p *Pools) SendBeacon(to netip.AddrPort, payload []byte) {
 	}
 }
 
-// LivePorts returns the server ports of the servers that are alive in the LAN pool.
+// LivePorts returns the server ports of the servers that are alive in the LAN pool. On a server it omits the servers of other
+// clusters, because no raft log brings them this server's news.
 func (p *Pools) LivePorts() (ports []string) {
+	own := p.Servers()[p.self.ID].Cluster
 	for _, m := range p.serversOf(p.self.Datacenter, false) {
-		if m.Status == gossip.StatusAlive {
+		foreign := own != "" && m.Server.Cluster != "" && m.Server.Cluster != own
+		if m.Status == gossip.StatusAlive && !foreign {
 			ports = append(ports, m.Server.Address())
 		}
 	}

@@ -156,6 +156,11 @@ func (r *reportBuilder) countVoters(ctx context.Context) error {
 	}
 	s.Voters, s.Dead = VotersOf(raft, nil)
 	s.Checked = true
+	if len(raft.Foreign) > 0 && r.Name == "" {
+		r.add(Finding{State: Degraded, Topic: TopicServers, Title: "Two clusters share a gossip pool",
+			Text: "servers of another cluster are in the pool: " + phrase(raft.Foreign),
+			Next: `decide which cluster to keep; see "Two clusters in one pool" in docs/guides/cluster.md`})
+	}
 	r.findRemovedServers(ctx, raft)
 	if !s.Leader {
 		return nil
@@ -192,8 +197,8 @@ func (r *reportBuilder) findRemovedServers(ctx context.Context, raft *rpc.RaftCo
 		if o == nil || json.Unmarshal(o.Value, &m) != nil || !m.Server || !catalog.EqualFold(m.Site.Datacenter, r.Datacenter) {
 			continue
 		}
-		if !r.report.Servers.Leader && slices.Contains(empty, m.Name) {
-			continue // it runs, and the finding on the quorum explains it
+		if (!r.report.Servers.Leader && slices.Contains(empty, m.Name)) || slices.Contains(raft.Foreign, m.Name) {
+			continue // it runs, and another finding explains it
 		}
 		if !slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Node == m.Name }) {
 			missing = append(missing, m.Name)

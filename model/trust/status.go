@@ -29,6 +29,8 @@ type Status struct {
 	StaleRefusals []StaleRefusal `json:",omitempty"`
 	Rollback      Rollback       `json:",omitzero"`  // only while it is open
 	LaterRootAt   string         `json:",omitempty"` // a client agent that has a root which this server lacks
+	// RefusingServers lists the servers of this site that refuse this server, although it has a leader.
+	RefusingServers []string `json:",omitempty"`
 }
 
 // Unconfirmed describes the Claims of a server.
@@ -112,8 +114,8 @@ func (s *Status) claimConditions() (l condition.List) {
 func (s *Status) rollbackConditions() (l condition.List) {
 	const topic, guide = "enrolment", `see "The servers were put back to an image" in docs/guides/enrolment.md`
 	if r := s.Rollback; r.IsOpen() {
-		remedy := fmt.Sprintf(`revoke them again, or run "consul tls ca replace" for those that "consul machines" does not list. `+
-			`Then run "consul confirm %s"; %s`, shell.Args(r.Code()), guide)
+		remedy := fmt.Sprintf(`first start all other servers of this site, also those that "consul machines" does not list, because they `+
+			`may have the later data. If they were put back too, revoke the machines again, and then run "consul confirm %s"; %s`, shell.Args(r.Code()), guide)
 		l.Add(condition.Degraded, topic, remedy, "the servers seem to have been put back to an earlier image, because %s had later gossip keys "+
 			"at %s; machines that were revoked after the image are trusted again", r.Machine, r.Noticed.Format(time.RFC3339))
 	}
@@ -121,6 +123,11 @@ func (s *Status) rollbackConditions() (l condition.List) {
 		l.Add(condition.Down, topic, `restore a snapshot from after "consul tls ca replace"; `+guide,
 			"this server seems to have been put back to an earlier image, because %s has a later root; machines that were revoked "+
 				"after the image are trusted again", s.LaterRootAt)
+	}
+	for _, server := range s.RefusingServers {
+		remedy := fmt.Sprintf(`stop it, run "consul revoke %s" here, and enrol it again; %s`, shell.Args(server), guide)
+		l.Add(condition.Down, topic, remedy, "server %s refuses this server and may lead a second history of the data, so its disk seems "+
+			"to have been put back before the root was replaced there", server)
 	}
 	if s.OlderServer != "" {
 		l.Add(condition.Down, topic, `run "consul status" on that server; `+guide,
