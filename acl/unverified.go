@@ -19,9 +19,6 @@ const byDenial = "nothing"
 // is "allow".
 const byAllowance = "everything"
 
-// AllowedByDownPolicy reports whether rules, a Principal.Rules value, shows that the down policy has granted all rights.
-func AllowedByDownPolicy(rules string) bool { return rules == byAllowance }
-
 // Assumed reports whether rules, a Principal.Rules value, shows that the down policy replaced the token's real permissions.
 func Assumed(rules string) bool { return rules == byDefault || rules == byDenial }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
@@ -49,10 +50,19 @@ func (r *read[Req, Resp]) usable(ctx context.Context) (*entry, error) {
 		return nil, nil
 	}
 	now, err := r.tokens.offline(ctx, r.token)
-	if err != nil || !now.cover(last.rights) {
+	if err != nil {
 		return nil, err
 	}
+	if rightsOf(now) != last.rights && !r.stillReadable(now, last) {
+		return nil, nil
+	}
 	return last, nil
+}
+
+// stillReadable reports whether a token may see a reply that the servers have filtered for its former rights.
+func (r *read[Req, Resp]) stillReadable(now *acl.Principal, last *entry) bool {
+	reply := new(Resp)
+	return !acl.Assumed(now.Rules) && r.codec.Decode(last.reply, reply) == nil && mayRead(now.Authorizer, &r.request, reply)
 }
 
 // fetch asks the servers once, and keeps their reply.
@@ -60,7 +70,8 @@ func (r *read[Req, Resp]) fetch(ctx context.Context, after uint64, wait time.Dur
 	req := r.request
 	opts := rpc.ReadOf(&req)
 	opts.MinIndex, opts.MaxWait = after, wait
-	reply, err := rpc.Call(ctx, r.next, r.method, &req)
+	reply := new(Resp)
+	err := r.forward(ctx, r.method.Name, &req, reply)
 	if refused(err) {
 		r.last.drop(r.key)
 	}
@@ -77,7 +88,7 @@ func (r *read[Req, Resp]) fetch(ctx context.Context, after uint64, wait time.Dur
 // keep stores a reply as the last one.
 func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp) (err error) {
 	meta := rpc.MetaOf(reply)
-	e := &entry{key: r.key, index: meta.Index, confirmed: r.clock.Now().Add(-meta.LastContact)}
+	e := &entry{key: r.key, owner: ownerOf(r.token), target: r.target, index: meta.Index, confirmed: r.clock.Now().Add(-meta.LastContact)}
 	if e.rights, err = r.tokens.current(ctx, r.token); err != nil {
 		return err
 	}

@@ -55,7 +55,8 @@ func NewReplies(next rpc.Caller, datacenter string, tokens Tokens, clock boottim
 	}
 	c := &Replies{
 		next: next, datacenter: datacenter, tokens: tokens, clock: clock, codec: with,
-		last: store{entries: map[key]*list.Element{}}, refreshing: map[key]bool{}, silent: map[string]bool{},
+		last:       store{entries: map[key]*list.Element{}, owned: map[owner]map[key]*list.Element{}},
+		refreshing: map[key]bool{}, silent: map[string]bool{},
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
@@ -72,7 +73,7 @@ func (c *Replies) Close() error {
 
 func (c *Replies) Call(ctx context.Context, method string, in, out any) error {
 	if opts := rpc.ReadOf(in); opts == nil || !opts.Cached {
-		return c.next.Call(ctx, method, in, out)
+		return c.forward(ctx, method, in, out)
 	}
 	switch method {
 	case rpc.CatalogDatacenters.Name:
@@ -86,7 +87,19 @@ func (c *Replies) Call(ctx context.Context, method string, in, out any) error {
 	case rpc.QueryExecute.Name:
 		return serve(ctx, c, rpc.QueryExecute, in, out)
 	}
-	return c.next.Call(ctx, method, in, out)
+	return c.forward(ctx, method, in, out)
+}
+
+// forward passes a call to the servers. If the result shows that the call's token is not valid, forward drops the token's replies.
+// The agent's token cache does not learn of that, because the servers check the tokens of forwarded calls.
+func (c *Replies) forward(ctx context.Context, method string, in, out any) error {
+	err := c.next.Call(ctx, method, in, out)
+	if endsToken(method, in, err) {
+		target := cmp.Or(rpc.DatacenterOf(in), c.datacenter)
+		// A remote datacenter speaks only for itself: it may have blocked the token, or may not have replicated it yet.
+		c.last.dropOwned(ownerOf(rpc.TokenOf(in)), func(e *entry) bool { return target == c.datacenter || target == e.target })
+	}
+	return err
 }
 
 // serve performs one cached read of the operation m.
@@ -94,7 +107,7 @@ func serve[Req, Resp any](ctx context.Context, c *Replies, m rpc.Method[Req, Res
 	req, isRequest := in.(*Req)
 	reply, isReply := out.(*Resp)
 	if !isRequest || !isReply {
-		return c.next.Call(ctx, m.Name, in, out)
+		return c.forward(ctx, m.Name, in, out)
 	}
 	opts := *rpc.ReadOf(req)
 	r := &read[Req, Resp]{

@@ -2,8 +2,13 @@ package readcache
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
 )
 
 // Tokens resolves ACL tokens. Both functions are nil if ACLs are disabled.
@@ -20,30 +25,66 @@ type rights struct {
 	defaultAllow bool
 }
 
+func rightsOf(who *acl.Principal) rights { return rights{who.Rules, who.DefaultAllow()} }
+
 // current returns the rights that a token has now.
 func (t Tokens) current(ctx context.Context, secret string) (rights, error) {
 	if t.Principal == nil {
-		return rights{}, nil
+		return rightsOf(acl.Unguarded()), nil
 	}
 	who, err := t.Principal(acl.NoWait(ctx), secret)
 	if err != nil {
 		return rights{}, err
 	}
-	return rights{who.Rules, who.DefaultAllow()}, nil
+	return rightsOf(who), nil
 }
 
 // offline returns the rights of a token while no server answers. It fails if the agent knows that the token is not valid, or if the
 // down policy denies everything.
-func (t Tokens) offline(ctx context.Context, secret string) (rights, error) {
+func (t Tokens) offline(ctx context.Context, secret string) (*acl.Principal, error) {
 	if t.Offline == nil {
-		return rights{}, nil
+		return acl.Unguarded(), nil
 	}
 	who, err := t.Offline(ctx, secret)
 	if err != nil {
-		return rights{}, err
+		return nil, err
 	}
-	return rights{who.Rules, who.DefaultAllow()}, who.DownDenial()
+	return who, who.DownDenial()
 }
 
-// cover reports whether a token with the rights r may see a reply that the servers have filtered for its former rights.
-func (r rights) cover(former rights) bool { return r == former || acl.AllowedByDownPolicy(r.rules) }
+// endsToken reports whether the result of a call shows that the token of the request is no longer valid.
+func endsToken(method string, in any, err error) bool {
+	if get, ok := in.(*rpc.ACLTokenGetRequest); ok && get.Accessor == "" && errors.Is(err, fault.UnknownAccessor) {
+		return true // the token has asked for itself
+	}
+	loggedOut := method == rpc.ACLLogout.Name && err == nil
+	return loggedOut || errors.Is(err, fault.UnknownToken) || errors.Is(err, fault.BlockedToken)
+}
+
+// mayRead reports whether a allows reading all that the reply to a request contains.
+func mayRead(a *acl.Authorizer, request, reply any) bool {
+	service := func(name string) bool { return a.Allowed(acl.Service, name, acl.Read) }
+	instances := func(of string, all []*catalog.Instance) bool {
+		hidden := func(i *catalog.Instance) bool {
+			return !service(i.Service.Name) || !a.Allowed(acl.Node, i.Node.Name, acl.Read)
+		}
+		return service(of) && !slices.ContainsFunc(all, hidden)
+	}
+	switch reply := reply.(type) {
+	case *rpc.DatacentersReply:
+		return true
+	case *rpc.ServicesReply:
+		for name := range reply.Services {
+			if !service(name) {
+				return false
+			}
+		}
+		return a.Under(acl.Node, "", acl.Read) // the reply does not say from which nodes it comes
+	case *rpc.InstancesReply:
+		in, ok := request.(*rpc.ServiceRequest)
+		return ok && instances(in.Service, reply.Instances)
+	case *rpc.QueryExecuteReply:
+		return instances(reply.Service, reply.Instances)
+	}
+	return false
+}
