@@ -153,6 +153,11 @@ func (l *loader) imageDataDir() {
 	case !image.Inside(), image.DataDir == "", l.in.Dev, absolute(without) == absolute(image.DataDir):
 	case l.in.given("data-dir") != "" && !l.in.isDefaultCommand():
 		l.warnings = append(l.warnings, dataDirVariable+" has no effect, because -data-dir overrides it: remove one of the two")
+	case hasAgentData(without) && hasAgentData(image.DataDir):
+		l.warnings = append(l.warnings, fmt.Sprintf(
+			"%s has no effect, because both %s and %s contain an agent's data, and the agent uses the first: "+
+				"to keep the first, unset the variable; to use the second, stop the agent and move the files of the first to a backup",
+			dataDirVariable, without, image.DataDir))
 	case hasAgentData(without):
 		l.warnings = append(l.warnings, fmt.Sprintf(
 			"%s has no effect, because the agent's data is in %s: unset the variable, or stop the agent and move the data to %s",

@@ -168,6 +168,16 @@ func TestImageDataDirVariable(t *testing.T) {
 	}
 }
 
+// TestImageDataInBothDirs checks that the warning does not advise overwriting the data in the variable's directory.
+func TestImageDataInBothDirs(t *testing.T) {
+	write(t, map[string]string{"image/config/a.hcl": "", "image/data/node-id": "", "variable/node-id": ""})
+	_, warnings, err := Image{Dir: "image", DataDir: "variable", BindInterface: "eth0"}.Load(nil, testHost())
+	got := strings.Join(warnings, "\n")
+	if err != nil || !strings.Contains(got, "both image/data and variable contain") || strings.Contains(got, "move the data to") {
+		t.Errorf("Load gives the warnings %q and the error %v, want a warning that both directories contain data", got, err)
+	}
+}
+
 func TestImageVariablesWithoutEffect(t *testing.T) {
 	write(t, map[string]string{"image/config/a.hcl": ""})
 	for _, name := range []string{"CONSUL_BIND", "CONSUL_CLIENT", "CONSUL_UID", "CONSUL_GID"} {
