@@ -20,6 +20,8 @@ func (r *resolver) recursors() []upstream.Address {
 				continue
 			}
 			switch {
+			case err != nil && strings.Contains(f, "@"): // the address may contain a password
+				r.errorf("recursors", "recursors: %v", err)
 			case err != nil:
 				r.errorf("recursors", "recursors: %s: %v", f, err)
 			case !slices.Contains(out, u):

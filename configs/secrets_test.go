@@ -50,7 +50,11 @@ func TestErrorsQuoteNoSecret(t *testing.T) {
 		`acl = "S"`, `tokn = S`, `"S"`, `acl { tokens { "S" = "" } }`, `{"acl": {"tokens": "S"}}`, `service { token = "" "S" }`,
 		fmt.Sprintf(check, `header { "Authorization: Bearer S" }`), fmt.Sprintf(check, `header { "Authorization: Bearer S" = [""] }`),
 		fmt.Sprintf(check, `header { "Authorization: Bearer S" = "" }`), `ui_config { metrics_proxy { add_headers { name = "X-Key: S" } } }`,
+		"encrypt = <<S\n", `recursors = ["https://u:S@10.0.0.1/"]`, `recursors = ["u:S@10.0.0.1"]`,
 	} {
 		try(strings.ReplaceAll(text, "S", secrets[0]), secrets[0])
+	}
+	for _, text := range []string{`key = "k:hunter2"`, `key { k = "hunter2" }`, `key { k = hunter2 }`, `key = hunter2`, `key "k" "hunter2"`} {
+		try("dns_config { transfer { "+text+" } }", "hunter2")
 	}
 }

@@ -100,8 +100,11 @@ func (p *parser) heredoc() (*Node, bool) {
 	for {
 		t := p.raw()
 		if t.Type == hclsyntax.TokenEOF {
-			p.errs.add(start.Range, "this text is not closed: it ends at a line that has only %s",
-				strings.TrimLeft(strings.TrimSpace(string(start.Bytes)), "<-"))
+			mark := strings.TrimLeft(strings.TrimSpace(string(start.Bytes)), "<-")
+			if !p.mayQuote(mark) {
+				mark = "the word after <<"
+			}
+			p.errs.add(start.Range, "this text is not closed: it ends at a line that has only %s", mark)
 			return nil, false
 		}
 		p.pos++

@@ -17,7 +17,7 @@ func holdsSecret(key string) bool {
 	key = plain(key)
 	return slices.ContainsFunc([]string{
 		"token", "secret", "password", "credential", "auth", "jwt", "encrypt", "privatekey", "accesskey", "apikey", "caconfig",
-		"header", "body", "args", "command", "handler", "join",
+		"header", "body", "args", "command", "handler", "join", "transfer",
 	}, func(word string) bool { return strings.Contains(key, word) })
 }
 

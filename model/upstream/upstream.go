@@ -64,6 +64,11 @@ func (a *Address) UnmarshalText(text []byte) (err error) {
 // Parse reads "10.0.0.53", "tls://10.0.0.53#resolver.example" or "https://10.0.0.53/dns-query#resolver.example". Each may have a port.
 // The host is always an IP address, because the agent may be the only resolver that could look up a name.
 func Parse(text string) (a Address, err error) {
+	defer func() {
+		if err != nil && strings.Contains(text, "@") { // the other errors quote the text, and thus the password
+			err = errors.New("the address of a DNS server cannot contain a user or password: remove the part up to the @")
+		}
+	}()
 	scheme, rest, encrypted := strings.Cut(text, "://")
 	if !encrypted {
 		a.Addr, err = ParseAddr(text, PlainPort)
