@@ -328,6 +328,7 @@ func TestForgottenSiteDialsAgain(t *testing.T) {
 		}
 		_, advice, _ := strings.Cut(links[0].Problem, "join -wan ")
 		addr, _, _ := strings.Cut(advice, `"`)
+		addr = strings.Trim(addr, "'") // as the shell does
 		if _, err := hub.Join(s.t.Context(), []string{addr}); err != nil {
 			s.t.Fatal(err)
 		}
