@@ -45,6 +45,7 @@ type rejoinPeer struct {
 	Candidate
 	lastTerm  uint64 // 0 if it did not answer, or has an empty log
 	hasLeader bool   // the peer is the leader, or has had recent contact with one
+	gaveWay   bool   // the peer has dropped another history, so its log may be empty although it answers
 }
 
 var (
@@ -132,12 +133,13 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	defer cancel()
 	d := &delegate{s: r.s}
 	stats := d.FetchServerStats(ctx, d.KnownServers())
+	histories, _ := r.s.forks.askAll(r.s.ctx, n, r.s.forks.describe(n))
 	var peers []rejoinPeer
 	for _, c := range r.s.deps.Pool() {
 		if c.Status != "alive" || c.ID == r.s.cfg.NodeID {
 			continue
 		}
-		p := rejoinPeer{Candidate: c}
+		p := rejoinPeer{Candidate: c, gaveWay: histories[c.ID] != nil && histories[c.ID].Dropped != nil}
 		if st := stats[raft.ServerID(c.ID)]; st != nil {
 			p.lastTerm, p.hasLeader = st.LastTerm, st.LastContact >= 0 && st.LastContact < n.deps.rc.HeartbeatTimeout
 		}
@@ -153,7 +155,7 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 func (v rejoinVerdict) next(cluster string, config raft.Configuration, term uint64, peers []rejoinPeer) rejoinVerdict {
 	v.objection = errRejoinAlone
 	for _, p := range peers {
-		if p.lastTerm > 0 {
+		if p.lastTerm > 0 || p.gaveWay {
 			v.objection = nil
 		}
 		// A non-voter's term does not count: it may have an uncommitted entry, and is never elected.
@@ -182,7 +184,7 @@ func (p rejoinPeer) objection(cluster string, config raft.Configuration, latest 
 		// The peer has a leader, so no election is needed, even if this server is still a member. A leader with an older log does
 		// not count, because it was elected by servers that have been replaced.
 		return fmt.Errorf("server %s has a leader, which adds this server if it can reach it", p.Name)
-	case !member && p.ClusterID != "" && p.lastTerm == 0:
+	case !member && p.ClusterID != "" && p.lastTerm == 0 && !p.gaveWay:
 		return fmt.Errorf("server %s has joined the cluster since and does not answer: check its server port and TLS", p.Name)
 	}
 	return nil
