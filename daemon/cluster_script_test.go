@@ -52,19 +52,17 @@ func TestCluster(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var got string
 			began := time.Now()
-			synctest.Test(t, func(t *testing.T) { got = (&script{c: newCluster(t)}).play(string(text)) })
-			t.Logf("%.1f s of real time", time.Since(began).Seconds())
-			switch {
-			case got == string(text):
-			case *update:
-				if err := os.WriteFile(path, []byte(got), 0o600); err != nil {
-					t.Fatal(err)
+			synctest.Test(t, func(t *testing.T) {
+				switch got := (&script{c: newCluster(t)}).play(string(text)); {
+				case got == string(text):
+				case *update:
+					mustSucceed(t, os.WriteFile(path, []byte(got), 0o600))
+				default: // the failure must precede the cluster's close, which prints the logs
+					t.Errorf("the output of %s has changed (-update accepts it):\n%s", path, diff(string(text), got))
 				}
-			default:
-				t.Errorf("the output of %s has changed (-update accepts it):\n%s", path, diff(string(text), got))
-			}
+			})
+			t.Logf("%.1f s of real time", time.Since(began).Seconds())
 		})
 	}
 }
