@@ -88,7 +88,7 @@ func TestOldDataOpen(t *testing.T) {
 func TestRejoinVerdict(t *testing.T) {
 	config := raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "replica", Suffrage: raft.Nonvoter}}}
 	peer := func(id, cluster string, term uint64, hasLeader bool) rejoinPeer {
-		return rejoinPeer{Candidate{ID: id, Name: id, ClusterID: cluster}, term, hasLeader}
+		return rejoinPeer{Candidate: Candidate{ID: id, Name: id, ClusterID: cluster}, lastTerm: term, hasLeader: hasLeader}
 	}
 	for _, tt := range []struct {
 		name string
@@ -107,6 +107,7 @@ func TestRejoinVerdict(t *testing.T) {
 		{"member with a leader", peer("c", "x", 5, true), "server c has a leader"},
 		{"replacement with a leader", peer("d", "x", 1006, true), "server d has a leader"},
 		{"silent replacement", peer("d", "x", 0, false), "server d has joined the cluster since"},
+		{"emptied by giving way", rejoinPeer{Candidate: Candidate{ID: "d", ClusterID: "x"}, gaveWay: true}, ""},
 		{"another cluster", peer("c", "y", 0, false), "server c belongs to another cluster"},
 	} {
 		v := rejoinVerdict{}.next("x", config, 5, []rejoinPeer{peer("b", "x", 5, false), tt.peer})

@@ -438,6 +438,7 @@ type formerWire struct{ *raft.InmemTransport }
 func (w formerWire) AppendEntries(id raft.ServerID, addr raft.ServerAddress, in *raft.AppendEntriesRequest,
 	out *raft.AppendEntriesResponse) error {
 	plain := *in
+	//lint:ignore SA1019 raft itself still fills this field
 	plain.Leader = in.Addr
 	return w.InmemTransport.AppendEntries(id, addr, &plain, out)
 }

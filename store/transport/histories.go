@@ -36,6 +36,7 @@ func (d *Guard) withLineage(in *raft.AppendEntriesRequest) *raft.AppendEntriesRe
 		return in
 	}
 	out := *in
+	//lint:ignore SA1019 raft no longer reads this field, so it can carry the lineage
 	out.Leader = d.cfg.Histories.Lineage(in.PrevLogEntry)
 	return &out
 }
@@ -54,6 +55,7 @@ func (d *Guard) checkHistory(message any) error {
 		if isHeartbeat(in) {
 			return d.cfg.Histories.CheckSender(raft.ServerID(in.ID))
 		}
+		//lint:ignore SA1019 see withLineage
 		return d.cfg.Histories.CheckEntries(in, lineageIn(in.RPCHeader, in.Leader))
 	case *raft.InstallSnapshotRequest:
 		return d.cfg.Histories.CheckSnapshot(in, lineageIn(in.RPCHeader, in.Leader))
