@@ -70,6 +70,7 @@ func TestStolenServerIsLockedOut(t *testing.T) {
 		f.wait(30 * time.Second) // until all are voters
 		before := f.snapshot("fra1")
 		mustSucceed(f.t, f.kill(f.nodes["stolen"]), f.kill(f.nodes["off"]))
+		f.nodes["stolen"].end.Wait() // its files change until it has closed
 		thief, secrets := f.identity("stolen"), f.secretsOnDisk("stolen")
 		for _, key := range []string{"ams1", "ams-c", "shop1"} { // a server may have seen their seeds
 			secrets = append(secrets, f.identity(key).Derived().All()...)
@@ -177,6 +178,7 @@ func TestEnrolledBootstrap(t *testing.T) {
 		}
 		mustSucceed(f.t, f.stop(server), os.RemoveAll(server.dir), f.start(server))
 		f.wantNode("fra1", "fra1", "fra")
+		f.wait(5 * time.Second) // the reset index changes until the server has created its tokens
 		if valid := f.validAt("fra1", []string{first}); len(valid) > 0 {
 			f.t.Error("the deleted management token is valid again")
 		}

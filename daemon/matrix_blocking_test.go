@@ -126,7 +126,9 @@ func (m *matrix) block(c *http.Client, r *httpRow, how string) *blocked {
 		m.t.Fatalf("line %d: before: %v %+v", r.line, err, a)
 	}
 	go func() {
-		for ended := false; !ended; ended = w.gone.Load() || a.status == http.StatusForbidden {
+		// Other tokens change all the time. A list that still has this token was read before its deletion.
+		early := func() bool { return w.how == "token" && r.path == "/v1/acl/tokens" && strings.Contains(a.body, w.token.AccessorID) }
+		for ended := false; !ended; ended = (w.gone.Load() && !early()) || a.status == http.StatusForbidden {
 			next, err := m.request(c, r, b, "wait=5m&index="+a.header.Get("X-Consul-Index"))
 			if err != nil {
 				next = &answer{body: err.Error(), status: http.StatusForbidden}
