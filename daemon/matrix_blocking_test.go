@@ -127,7 +127,9 @@ func (m *matrix) block(c *http.Client, r *httpRow, how string) *blocked {
 	}
 	go func() {
 		// Other tokens change all the time. A list that still has this token was read before its deletion.
-		early := func() bool { return w.how == "token" && r.path == "/v1/acl/tokens" && strings.Contains(a.body, w.token.AccessorID) }
+		early := func() bool {
+			return w.how == "token" && r.path == "/v1/acl/tokens" && strings.Contains(a.body, w.token.AccessorID)
+		}
 		for ended := false; !ended; ended = (w.gone.Load() && !early()) || a.status == http.StatusForbidden {
 			next, err := m.request(c, r, b, "wait=5m&index="+a.header.Get("X-Consul-Index"))
 			if err != nil {
