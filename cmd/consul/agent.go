@@ -48,9 +48,16 @@ stops it at once. SIGUSR2 stops it for a restart: its services stay in DNS.
 
 The exit code is 1 if the agent cannot start. With CONSUL_EX_CONFIG=1, which the
 systemd units set, it is 78 for a mistake in the configuration.`)
-	c.Flags = new(configs.Input).FlagSet() // for -h
+	useAgentFlags(c, new(configs.Input)) // for -h
 	c.Raw = func(args []string) int { return runAgent(a, args) }
 	return c
+}
+
+// useAgentFlags gives c the agent's flags, which fill in.
+func useAgentFlags(c *command.Command, in *configs.Input) {
+	c.Flags, c.Verbatim = in.FlagSet(), command.AllVerbatim
+	c.Flags.SetOutput(c.Err)
+	c.Flags.Usage = func() { c.Fail("Usage: consul agent [options]") }
 }
 
 func runAgent(a *command.App, args []string) int {
@@ -67,22 +74,22 @@ func runAgent(a *command.App, args []string) int {
 	return code
 }
 
-// errUsage indicates a flag error that the flag package has already printed.
+// errUsage indicates a flag error that has already been printed.
 var errUsage = errors.New("the command line has an invalid flag: \"consul agent -h\" lists the valid ones")
 
 // load reads the flags in args and the configuration files that they name.
 func load(a *command.App, args []string) (*configs.Settings, []string, error) {
 	in := &configs.Input{Image: configs.ImageOf(os.Getenv)}
-	fs := in.FlagSet()
-	fs.SetOutput(a.Err)
-	fs.Usage = func() { a.Fail("Usage: consul agent [options]") }
-	if err := fs.Parse(args); err != nil {
+	c := &command.Command{App: a}
+	useAgentFlags(c, in)
+	extra, err := c.Parse(args)
+	if err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil, nil, err
 		}
 		return nil, nil, fault.Mistake(errUsage)
 	}
-	if err := configs.Extra(fs.Args()); err != nil {
+	if err := configs.Extra(extra); err != nil {
 		return nil, nil, fault.Mistake(err)
 	}
 	settings, warnings, err := configs.Resolve(in, configs.SystemHost())

@@ -21,6 +21,7 @@ func tokenBlock(a *command.App) *command.Command {
 	var description *string
 	return tokenCommand(a, "block", "Stops a token in one datacenter, even without the primary", func(c *command.Command) {
 		description = c.Flags.String("description", "", "Why the token is blocked.")
+		c.Narrowing("accessor-id", "id", "datacenter")
 	}, func(c *command.Command, client *api.Client, id string) error {
 		if _, err := client.Raw().Write(blockPath(id), map[string]string{"Description": *description}, nil, c.Write()); err != nil {
 			return command.Failure("Error blocking token %q: %v", id, err)
@@ -34,6 +35,7 @@ func tokenUnblock(a *command.App) *command.Command {
 	c := a.New("consul acl token unblock [options]", "Lets a blocked token work again",
 		"Ends the block of a token in one datacenter.").WithClient(true)
 	id := c.Flags.String("accessor-id", "", "Accessor ID of the token, or a unique prefix of it.")
+	c.NonEmpty("accessor-id")
 	return c.DoWithClient(func(client *api.Client) error {
 		if *id == "" {
 			return c.UsageError("Must specify the -accessor-id parameter")

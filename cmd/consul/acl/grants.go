@@ -41,6 +41,7 @@ func (g *grants) flags(c *command.Command, roles bool, prefix, what string) {
 		c.Flags.Var(&g.roleIDs, prefix+"role-id", "ID or unique ID prefix of a role"+more)
 		c.Flags.Var(&g.roleNames, prefix+"role-name", "Name of a role"+more)
 	}
+	c.NonEmpty(prefix+"policy-id", prefix+"role-id")
 	c.Flags.Var(&g.services, prefix+"service-identity", "Service identity (NAME or NAME:DC1,DC2,...)"+more)
 	c.Flags.Var(&g.nodes, prefix+"node-identity", "Node identity (NAME:DATACENTER)"+more)
 	c.Flags.Var(&g.templates, prefix+"templated-policy", "Name of a templated policy"+what+".")

@@ -27,8 +27,6 @@ token's secret to a file.
 	c.Flags.Var(&meta, "meta", "KEY=VALUE that is added to the description of the token. May be given more than once.")
 	return c.DoWithClient(func(client *api.Client) error {
 		switch {
-		case len(c.Flags.Args()) > 0:
-			return c.UsageError("Should have no non-flag arguments.")
 		case *method == "":
 			return c.UsageError("Missing required '-method' flag")
 		case *kind != "" && *kind != "jwt" && *kind != "kubernetes":
@@ -70,9 +68,6 @@ func logoutCommand(a *command.App) *command.Command {
 
     $ consul logout -token-file consul.token`).WithClient(true)
 	return c.DoWithClient(func(client *api.Client) error {
-		if len(c.Flags.Args()) > 0 {
-			return c.UsageError("Should have no non-flag arguments.")
-		}
 		if _, err := client.ACL().Logout(c.Write()); err != nil {
 			return command.Failure("Error destroying token: %v", err)
 		}

@@ -216,6 +216,7 @@ func methodDelete(a *command.App) *command.Command {
 	c := a.New("consul acl auth-method delete -name NAME [options]", "Deletes an auth method",
 		"Deletes an auth method, its binding rules and all tokens that it created.").WithClient(true)
 	name := c.Flags.String("name", "", "Name of the auth method.")
+	c.Narrowing("name", "datacenter")
 	return c.DoWithClient(func(client *api.Client) error {
 		if *name == "" {
 			return c.UsageError("Must specify the -name parameter")
@@ -373,6 +374,7 @@ func ruleCommand(a *command.App, verb, what string, flags func(*command.Command)
 	if flags != nil {
 		flags(c)
 	}
+	c.NonEmpty("id")
 	return c.DoWithClient(func(client *api.Client) error {
 		if *id == "" {
 			return c.UsageError("Must specify the -id parameter")
@@ -414,7 +416,8 @@ func ruleUpdate(a *command.App) *command.Command {
 }
 
 func ruleDelete(a *command.App) *command.Command {
-	return ruleCommand(a, "delete", "Deletes a binding rule", nil, func(c *command.Command, client *api.Client, r *api.ACLBindingRule) error {
+	flags := func(c *command.Command) { c.Narrowing("id", "datacenter") }
+	return ruleCommand(a, "delete", "Deletes a binding rule", flags, func(c *command.Command, client *api.Client, r *api.ACLBindingRule) error {
 		if _, err := client.ACL().BindingRuleDelete(r.ID, c.Write()); err != nil {
 			return command.Failure("Error deleting binding rule %q: %v", r.ID, err)
 		}

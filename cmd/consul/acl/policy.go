@@ -77,6 +77,7 @@ func policyCommand(a *command.App, verb, what string, flags func(*command.Comman
 	if flags != nil {
 		flags(c)
 	}
+	c.NonEmpty("id")
 	return c.DoWithClient(func(client *api.Client) error {
 		of, err := policyID(client, c, *id, *name)
 		if err != nil {
@@ -100,7 +101,10 @@ func policyRead(a *command.App) *command.Command {
 
 func policyDelete(a *command.App) *command.Command {
 	var gate *dryrun.Gate
-	flags := func(c *command.Command) { gate = dryrun.New(c) }
+	flags := func(c *command.Command) {
+		gate = dryrun.New(c)
+		c.Narrowing("id", "name", "datacenter")
+	}
 	return policyCommand(a, "delete", "Deletes a policy", flags, func(c *command.Command, client *api.Client, id string) error {
 		if proceed, err := checkHolders(c, gate, client, id); !proceed {
 			return err
@@ -139,6 +143,7 @@ func policyUpdate(a *command.App) *command.Command {
 	c.Flags.Var(&dcs, "valid-datacenter", "Datacenter in which the policy applies. May be given more than once; replaces the list.")
 	description := c.Flags.String("description", "", "Description.")
 	rules, f := c.Flags.String("rules", "", "Rules as text, @FILE, or - for standard input."), formatFlag(c)
+	c.NonEmpty("id")
 	return c.DoWithClient(func(client *api.Client) error {
 		of, err := policyID(client, c, *id, *name)
 		if err != nil {

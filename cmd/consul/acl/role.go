@@ -88,6 +88,7 @@ func roleCommand(a *command.App, verb, what string, flags func(*command.Command)
 	if flags != nil {
 		flags(c)
 	}
+	c.NonEmpty("id")
 	return c.DoWithClient(func(client *api.Client) error {
 		r, err := findRole(client, c, *id, *name)
 		if err != nil {
@@ -108,7 +109,10 @@ func roleRead(a *command.App) *command.Command {
 
 func roleDelete(a *command.App) *command.Command {
 	var gate *dryrun.Gate
-	flags := func(c *command.Command) { gate = dryrun.New(c) }
+	flags := func(c *command.Command) {
+		gate = dryrun.New(c)
+		c.Narrowing("id", "name", "datacenter")
+	}
 	return roleCommand(a, "delete", "Deletes a role", flags, func(c *command.Command, client *api.Client, r *api.ACLRole) error {
 		if proceed, err := checkHolders(c, gate, client, r.ID); !proceed {
 			return err

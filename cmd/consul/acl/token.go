@@ -112,6 +112,7 @@ func tokenCommand(a *command.App, verb, what string, flags func(*command.Command
 	if flags != nil {
 		flags(c)
 	}
+	c.NonEmpty("accessor-id", "id")
 	return c.DoWithClient(func(client *api.Client) error {
 		if *self {
 			return do(c, client, "")
@@ -166,7 +167,10 @@ func tokenRead(a *command.App) *command.Command {
 
 func tokenDelete(a *command.App) *command.Command {
 	var gate *dryrun.Gate
-	flags := func(c *command.Command) { gate = dryrun.New(c) }
+	flags := func(c *command.Command) {
+		gate = dryrun.New(c)
+		c.Narrowing("accessor-id", "id", "datacenter")
+	}
 	return tokenCommand(a, "delete", "Deletes a token", flags, func(c *command.Command, client *api.Client, id string) error {
 		if gate.Dry {
 			if _, _, err := client.ACL().TokenRead(id, c.Query()); err != nil {

@@ -83,7 +83,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 		}
 	}
 	useOwnAgent(cfg, own.dir, c.client.addr != "" || os.Getenv(api.HTTPAddrEnvName) != "")
-	useSavedToken(cfg, RootTokenFile, IdentityDir)
+	c.useSavedToken(cfg, RootTokenFile, IdentityDir)
 	// Hide the token file from the API client. It would read the file again, and would let CONSUL_HTTP_TOKEN_FILE override -token.
 	defer unsetEnv(api.HTTPTokenFileEnvName)()
 	cfg.TokenFile = ""

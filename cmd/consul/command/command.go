@@ -27,8 +27,7 @@ type Command struct {
 	*App
 	Flags *flag.FlagSet
 	Do    func(args []string) error
-	// Raw is optional and replaces Do. It receives all arguments, with the flags
-	// unparsed.
+	// Raw is optional and replaces Do. It receives all words of the command line, and must pass them to Parse.
 	Raw func(args []string) int
 	// Service marks a command that runs as a systemd service. An invalid flag makes such a command exit with MistakeCode.
 	Service bool
@@ -48,9 +47,10 @@ type Command struct {
 	hidden *hiddenResults
 	// listFlags is true if -h lists the flags. Parent commands have none.
 	listFlags bool
-	// rules check the combination of flags, see Exclusive and Requires. Each returns an
-	// error message, or "".
+	// rules check the combination of flags, see rules.go. Each returns an error message, or "".
 	rules []func(given map[string]bool) string
+	// given holds the values of each flag on the command line, in their order.
+	given map[string][]string
 }
 
 // New returns a command with the given help text and an empty flag set that prints errors to a.Err.
@@ -83,7 +83,7 @@ func (c *Command) Run(args []string) int {
 	if c.Raw != nil {
 		return c.Raw(args)
 	}
-	args, err := c.parse(args)
+	args, err := c.Parse(args)
 	if err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			c.Say("%s", Lines(c.Help()))

@@ -72,7 +72,7 @@ func TestRootFindsItsAgent(t *testing.T) {
 		cfg := &api.Config{Address: cmp.Or(c.named, clientDefault), Token: c.token}
 		dir := savedLocalSecret(t, strings.Fields(c.listeners)...)
 		useOwnAgent(cfg, dir, c.named != "")
-		if useSavedToken(cfg, saved, dir); cfg.Address != c.want || cfg.Token != c.wantToken {
+		if new(Command).useSavedToken(cfg, saved, dir); cfg.Address != c.want || cfg.Token != c.wantToken {
 			t.Errorf("%+v: the command sends %q to %s", c, cfg.Token, cfg.Address)
 		}
 	}

@@ -62,6 +62,7 @@ func (rs *refusals) take(message string) (next string) {
 type asker struct {
 	own         *identity.LocalSecret // nil unless root has asked its own agent
 	hasToken    bool
+	emptyToken  bool // -token is empty, so root's saved token was not sent
 	needsSudo   bool // the machine is enrolled, and the user cannot read root's token
 	lacksSecret bool // root has used its saved token, but the agent has written no local secret
 	canAddress  bool // the command has -datacenter, and it is not set
@@ -91,7 +92,7 @@ func (n refusalNoter) RoundTrip(r *http.Request) (*http.Response, error) {
 		canAddress:  n.c.client.names["datacenter"] && n.c.client.datacenter == "",
 	}
 	if n.dir == IdentityDir && unreadable == nil && !who.hasToken {
-		who.withheldAt = r.URL.Host
+		who.withheldAt, who.emptyToken = r.URL.Host, n.c.givenEmpty("token")
 	}
 	text := strings.TrimSpace(string(body))
 	if next := who.nextStep(r.URL.Path, consulhttp.ReasonOf(resp, text), text); next != "" {
@@ -117,6 +118,8 @@ func (who asker) nextStep(path string, reason fault.Reason, text string) string 
 			"and CONSUL_HTTP_TOKEN_FILE.\nOn an enrolled machine, a command with sudo needs no token."
 	case reason != fault.MissingPermission:
 		return ""
+	case who.emptyToken:
+		return "-token is empty, so the command has not used " + RootTokenFile + ". Give the flag a value, or leave it out."
 	case who.own != nil && service != nil && strings.HasPrefix(path, "/v1/agent/"):
 		return fmt.Sprintf("This machine may not register that service. %s. Allow the service there:\n"+
 			"    sudo consul allow -datacenter=%s -service=%s %s", whereManagement,

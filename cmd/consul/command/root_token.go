@@ -33,9 +33,10 @@ func renewSavedToken(path, identityDir string) {
 
 // useSavedToken gives cfg the token in path, unless the user has specified a token, or an agent other than this machine's.
 // It withholds the token if the local secret in identityDir does not list the default address, because any user could listen there.
-func useSavedToken(cfg *api.Config, path, identityDir string) {
+// An empty -token counts as specified: an unset shell variable must not select the management token.
+func (c *Command) useSavedToken(cfg *api.Config, path, identityDir string) {
 	addr := strings.TrimPrefix(cfg.Address, "http://")
-	if cfg.Token != "" || cfg.TokenFile != "" || (addr != local && addr != clientDefault) {
+	if cfg.Token != "" || cfg.TokenFile != "" || c.givenEmpty("token") || (addr != local && addr != clientDefault) {
 		return
 	}
 	secret, err := identity.LoadLocalSecret(identityDir)

@@ -27,8 +27,25 @@ func TestSavedToken(t *testing.T) {
 		{Address: "127.0.0.1:18500"}:                    "",
 		{Address: "10.0.0.1:8500"}:                      "",
 	} {
-		if useSavedToken(cfg, path, t.TempDir()); cfg.Token != want || cfg.Address == "localhost:8500" {
+		if new(Command).useSavedToken(cfg, path, t.TempDir()); cfg.Token != want || cfg.Address == "localhost:8500" {
 			t.Errorf("%s gets the token %q, want %q", cfg.Address, cfg.Token, want)
+		}
+	}
+}
+
+func TestEmptyTokenFlagDoesNotUseSavedToken(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(path, []byte("saved\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for word, want := range map[string]string{"-token=": "", "-datacenter=": "saved"} {
+		c := new(App).New("consul test", "", "").WithClient(true)
+		if _, err := c.Parse([]string{word}); err != nil {
+			t.Fatal(err)
+		}
+		cfg := &api.Config{Address: local}
+		if c.useSavedToken(cfg, path, t.TempDir()); cfg.Token != want {
+			t.Errorf("with %s the command gets the token %q, want %q", word, cfg.Token, want)
 		}
 	}
 }
@@ -40,7 +57,7 @@ func TestSavedTokenIsWithheldBesideADamagedSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg := &api.Config{Address: local}
-	if useSavedToken(cfg, path, dir); cfg.Token != "" {
+	if new(Command).useSavedToken(cfg, path, dir); cfg.Token != "" {
 		t.Errorf("%s gets the token %q, want none", cfg.Address, cfg.Token)
 	}
 }

@@ -40,6 +40,47 @@ func (c *Command) Requires(name string, with ...string) {
 	})
 }
 
+// Narrowing marks flags that take one value, and select or limit what a destructive command acts on. Repeating such a flag with
+// another value is an error, because only the last value would count. A value may follow an empty one, which means "not set".
+func (c *Command) Narrowing(names ...string) {
+	c.rules = append(c.rules, func(map[string]bool) string {
+		for _, name := range names {
+			values := c.given[name]
+			for i := 1; i < len(values); i++ {
+				if values[i-1] != "" && values[i] != values[i-1] {
+					return fmt.Sprintf("-%s is given %d times with different values, but only one can count: give it once", name, len(values))
+				}
+			}
+		}
+		return ""
+	})
+}
+
+// NonEmpty makes an empty value of the named flags an error. Otherwise an unset shell variable could silently make the command affect
+// more than intended. Other flags accept an empty value, which scripts use to mean "not set".
+func (c *Command) NonEmpty(names ...string) {
+	c.rules = append(c.rules, func(map[string]bool) string {
+		for _, name := range names {
+			if c.givenEmpty(name) {
+				return fmt.Sprintf("-%s is empty: give it a value, or leave it out", name)
+			}
+		}
+		return ""
+	})
+}
+
+// givenEmpty reports whether the command line leaves a flag with an empty value, or a List with an empty item.
+func (c *Command) givenEmpty(name string) bool {
+	values := c.given[name]
+	if len(values) == 0 {
+		return false
+	}
+	if _, repeatable := c.Flags.Lookup(name).Value.(*List); repeatable {
+		return slices.Contains(values, "")
+	}
+	return values[len(values)-1] == ""
+}
+
 // flagError returns an error message if the combination of flags is invalid, else "".
 func (c *Command) flagError() string {
 	given := map[string]bool{}
@@ -55,15 +96,4 @@ func (c *Command) flagError() string {
 		}
 	}
 	return ""
-}
-
-// RefuseEmpty returns an error if one of the named flags was given an empty value. Otherwise an unset shell variable could silently
-// make the command affect more than intended.
-func (c *Command) RefuseEmpty(names ...string) (err error) {
-	c.Flags.Visit(func(f *flag.Flag) {
-		if slices.Contains(names, f.Name) && f.Value.String() == "" {
-			err = fmt.Errorf("-%s is empty: give it a value, or leave it out", f.Name)
-		}
-	})
-	return err
 }

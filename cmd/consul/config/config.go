@@ -208,6 +208,7 @@ Deleting an entry that does not exist is not an error.
 	cas := c.Flags.Bool("cas", false, "Delete only if the entry was last written at -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "Expected ModifyIndex for -cas.")
 	gate := dryrun.New(c)
+	c.Narrowing("kind", "name", "filename", "modify-index", "datacenter")
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err

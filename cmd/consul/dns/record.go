@@ -60,8 +60,10 @@ func changeCommand(verb dnszone.Verb, c *command.Command) *command.Command {
 	cas := c.Flags.String("cas", "",
 		`Write only if the records have this index, which "consul dns record list" shows. 0 means that there must be none.`)
 	gate := dryrun.New(c)
+	c.Narrowing("only-in", "cas")
+	c.NonEmpty("only-in", "ttl", "cas")
 	return withAgent(c, "changing the records", least, -1, func(a agent, args []string) error {
-		err := cmp.Or(c.RefuseEmpty("only-in", "ttl", "cas"), parseRecord(&step.Record, args), parseNumbers(&step.Record, ttl, *cas))
+		err := cmp.Or(parseRecord(&step.Record, args), parseNumbers(&step.Record, ttl, *cas))
 		if err != nil {
 			return err
 		}

@@ -118,6 +118,7 @@ func cancelCommand(a *command.App) *command.Command {
 enough if it is unique. It needs operator:write.`).WithClient(true)
 	c.Flags.Lookup("datacenter").Usage = "Datacenter of the drain. Default: all are searched."
 	gate := dryrun.New(c)
+	c.Narrowing("datacenter")
 	c.Do = func(args []string) error {
 		if len(args) != 1 || args[0] == "" {
 			return c.UsageError("The ID of one drain must be specified.")

@@ -39,30 +39,31 @@ are drained, DNS keeps returning them.
     $ consul drain -datacenter=dc2 -node-meta=rack=7 -for=30m
     $ consul drain -datacenter=dc2 -service=web -for=1h -dry-run`).WithClient(false)
 	var o catalog.DrainOrder
-	var zone, node, dc, service, lasts once
-	c.Flags.Var(&zone, "zone", "Drain the instances in this zone.")
-	c.Flags.Var(&node, "node", "Drain the instances on this node.")
+	var dc, lasts string
+	c.Flags.StringVar(&o.Zone, "zone", "", "Drain the instances in this zone.")
+	c.Flags.StringVar(&o.Node, "node", "", "Drain the instances on this node.")
 	c.Flags.Var((*command.Map)(&o.NodeMeta), "node-meta",
 		"Drain the nodes with this metadata, as key=value. If it is repeated, a node must have all pairs.")
-	c.Flags.Var(&dc, "datacenter",
+	c.Flags.StringVar(&dc, "datacenter", "",
 		"Datacenter of -zone, -node and -node-meta, by default the agent's. Without those flags, all of this datacenter is drained.")
-	c.Flags.Var(&service, "service", "Drain only this service.")
-	c.Flags.Var(&lasts, "for", "How long the drain lasts, at most 72h. Required.")
+	c.Flags.StringVar(&o.Service, "service", "", "Drain only this service.")
+	c.Flags.StringVar(&lasts, "for", "", "How long the drain lasts, at most 72h. Required.")
 	c.Flags.StringVar(&o.Reason, "reason", "", "Text that \"consul drain list\" shows.")
 	dry := c.Flags.Bool("dry-run", false, "Show the effects and start nothing.")
 	yes := c.Flags.Bool("yes", false, "Do not ask before a drain that takes no instance out.")
 	asJSON := c.JSONFormat()
 	c.Exclusive("node", "zone")
 	c.Exclusive("node", "node-meta")
+	c.Narrowing("zone", "node", "datacenter", "service", "for")
+	c.NonEmpty("zone", "node", "datacenter", "service")
 	return c.DoWithClient(func(client *api.Client) error {
-		o.Zone, o.Node, o.Service = zone.text, node.text, service.text
 		o.WholeDatacenter = o.Zone == "" && o.Node == "" && len(o.NodeMeta) == 0
-		if err := check(c, &o, dc.text, lasts.text); err != nil {
+		if err := check(&o, dc, lasts); err != nil {
 			return command.Failure("Error! %s", err)
 		}
 		body := order{DrainOrder: o, For: o.For.String(), DryRun: true}
 		var preview catalog.DrainPreview
-		if _, err := client.Raw().Write("/v1/drain", body, &preview, &api.WriteOptions{Datacenter: dc.text}); err != nil {
+		if _, err := client.Raw().Write("/v1/drain", body, &preview, &api.WriteOptions{Datacenter: dc}); err != nil {
 			return command.Failure("Error starting the drain: %s", explained(err))
 		}
 		if !*asJSON {
@@ -80,7 +81,7 @@ are drained, DNS keeps returning them.
 		}
 		body.DryRun = false
 		var d catalog.Drain
-		if _, err := client.Raw().Write("/v1/drain", body, &d, &api.WriteOptions{Datacenter: dc.text}); err != nil {
+		if _, err := client.Raw().Write("/v1/drain", body, &d, &api.WriteOptions{Datacenter: dc}); err != nil {
 			return command.Failure("Error starting the drain: %s", err)
 		}
 		if *asJSON {
@@ -99,31 +100,8 @@ func explained(err error) error {
 	return err
 }
 
-// once is a flag value that may be given only once. Its Set method just counts the uses, because an error from Set would make the
-// flag package print the full usage. The check function reports a repeated flag.
-type once struct {
-	text  string
-	given int
-}
-
-func (o *once) String() string { return o.text }
-
-func (o *once) Set(text string) error {
-	o.text = text
-	o.given++
-	return nil
-}
-
 // check validates the flags and sets o.For. Draining a whole datacenter requires an explicit -datacenter flag.
-func check(c *command.Command, o *catalog.DrainOrder, dc, lasts string) (err error) {
-	if err := c.RefuseEmpty("zone", "node", "datacenter", "service"); err != nil {
-		return err
-	}
-	for _, name := range []string{"zone", "node", "datacenter", "service", "for"} {
-		if v, ok := c.Flags.Lookup(name).Value.(*once); ok && v.given > 1 {
-			return fmt.Errorf("-%s is given %d times, but a drain has only one value for it: start a drain for each", name, v.given)
-		}
-	}
+func check(o *catalog.DrainOrder, dc, lasts string) (err error) {
 	if o.WholeDatacenter && dc == "" {
 		return errors.New("nothing is selected: give -zone, -node, -node-meta, or -datacenter for a whole datacenter")
 	}

@@ -184,3 +184,17 @@ func TestAgentWithoutPreviews(t *testing.T) {
 	s.answer("no", 1, "dns zone create com", "hides", question)
 	s.run(0, "config write "+s.file(`Kind = "traffic-policy", Name = "*", MaxStale = "1m"`), "written", "Warning: MaxStale")
 }
+
+func TestEmptyingTheKVStoreAsksAtATerminal(t *testing.T) {
+	s, seen := &site{t: t}, commandtest.Answering(t, map[string]string{"/v1/kv/": "true", "/v1/kv/app/": "true"})
+	s.answer("no", 1, "kv delete -recurse /", "all keys", question)
+	if len(*seen) > 0 {
+		t.Errorf("after the answer no, the command has sent %q", *seen)
+	}
+	s.answer("yes", 0, "kv delete -recurse /", question, "Success!")
+	s.answer("no", 0, "kv delete -recurse -yes /", "!"+question)
+	s.answer("no", 0, "kv delete -recurse app/", "!"+question)
+	if code, _, errs := commandtest.Run(t, commands(), "kv", "delete", "-recurse", ""); code != 0 || errs != "" {
+		t.Errorf("in a script: exit code %d with %q, want no question", code, errs)
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"consul.internal/cmd/consul/dns"
 	"consul.internal/cmd/consul/drain"
 	"consul.internal/cmd/consul/intention"
+	"consul.internal/cmd/consul/kv"
 	"consul.internal/cmd/consul/query"
 	"consul.internal/cmd/consul/services"
 	"consul.internal/cmd/consul/snapshot"
@@ -30,7 +31,7 @@ const root = "5ec4e700-0000-4000-8000-000000000001"
 
 func commands() command.Set {
 	return command.Join(acl.Commands(), config.Commands(), dns.Commands(), drain.Commands(), intention.Commands(), query.Commands(),
-		services.Commands(), snapshot.Commands())
+		services.Commands(), snapshot.Commands(), kv.Commands())
 }
 
 // site is a server with ACLs. It has the service db on the nodes n1 and n2, and an ALIAS and a query for the instance on n1.

@@ -44,6 +44,7 @@ not guaranteed, and the payload must be short.
     $ consul event -name=rotate -service=web -tag=canary`).WithClient(true)
 	name := c.Flags.String("name", "", "Name of the event.")
 	filter := nodeFilterFlags(c)
+	c.Narrowing("node", "service", "tag", "datacenter")
 	c.Do = func(args []string) error {
 		if *name == "" {
 			return c.UsageError("Event name must be specified")

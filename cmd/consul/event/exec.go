@@ -65,6 +65,7 @@ of the job by gossip, so a node may miss it.
 	c.Flags.BoolVar(&x.verbose, "verbose", false, "Print the progress of the job.")
 	shell := c.Flags.Bool("shell", true, "Run the program in a shell.")
 	c.Verbatim = command.AllVerbatim
+	c.Narrowing("node", "service", "tag", "datacenter")
 	c.Do = func(args []string) error {
 		job, err := x.job(args, *shell)
 		if err != nil {

@@ -22,6 +22,7 @@ copies, so run "consul snapshot save" first.
 After a promotion, accepting the new primary makes this datacenter follow it without
 verifying the promoting token; that needs acl:write too. It also ends the report of
 changes that were never copied.`).WithClient(true)
+	c.Narrowing("datacenter")
 	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError("The name of one datacenter must be specified.")

@@ -22,6 +22,7 @@ datacenter's DNS names stop resolving.
 
 Stop or disconnect the datacenter's servers first. To add the datacenter again, join
 one of its servers: consul join -wan ADDRESS.`).WithClient(true)
+	c.Narrowing("datacenter")
 	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError("The name of one datacenter must be specified.")

@@ -26,6 +26,7 @@ and have acl:write and operator:write. Keep that token until all datacenters fol
 	dryRun := c.Flags.Bool("dry-run", false, "Only show what the promotion would do.")
 	yes := c.Flags.Bool("yes", false, "Do not ask for confirmation.")
 	force := c.Flags.Bool("force", false, "Promote although the primary answers and cannot hand over, or some of its objects were never copied.")
+	c.Narrowing("datacenter")
 	return c.DoWithClient(func(client *api.Client) error {
 		promote := func(dryRun, handover bool) (out promotion.Outcome, err error) {
 			in := struct{ DryRun, Force, Handover bool }{dryRun, *force, handover}

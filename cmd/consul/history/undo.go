@@ -40,6 +40,8 @@ somebody else has changed since. Choosing another author than yourself needs acl
 	c.Flags.BoolVar(&o.yes, "yes", false, "Do not ask.")
 	s.register(c)
 	asJSON := c.JSONFormat()
+	c.Narrowing("zone", "token-id", "tsig-key", "since", "datacenter")
+	c.NonEmpty("token-id", "tsig-key", "datacenter")
 	c.Do = func(args []string) error {
 		o.asJSON = *asJSON
 		switch {

@@ -2,7 +2,6 @@ package history
 
 import (
 	"errors"
-	"flag"
 	"net/url"
 	"slices"
 	"strconv"
@@ -25,16 +24,8 @@ func (s *selection) register(c *command.Command) {
 }
 
 // parameters checks the flags, and returns them as the HTTP endpoint's parameters.
-func (s *selection) parameters(c *command.Command) (url.Values, error) {
-	var empty error
-	c.Flags.Visit(func(f *flag.Flag) { // an unset shell variable must not select every author
-		if (f.Name == "token-id" || f.Name == "tsig-key") && f.Value.String() == "" {
-			empty = errors.New("-" + f.Name + " is empty. Leave it out to undo the changes of every author.")
-		}
-	})
+func (s *selection) parameters() (url.Values, error) {
 	switch {
-	case empty != nil:
-		return nil, empty
 	case s.zone == "" || s.since == "":
 		return nil, errors.New("Both -zone and -since must be specified to undo many changes.")
 	case s.token != "" && s.key != "":
@@ -58,7 +49,7 @@ func (s *selection) parameters(c *command.Command) (url.Values, error) {
 
 // undoRecords previews the undo of the selected changes, and then undoes the changes listed in that preview.
 func undoRecords(c *command.Command, s *selection, o undoOptions) error {
-	parameters, err := s.parameters(c)
+	parameters, err := s.parameters()
 	if err != nil {
 		return c.UsageError(err.Error())
 	}

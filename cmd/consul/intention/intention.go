@@ -99,6 +99,7 @@ func deleteCommand(a *command.App) *command.Command {
 	c := a.New("consul intention delete [options] SRC DST", "Deletes an intention",
 		`Deletes the intention with this source and destination. A single argument is an ID.`).WithClient(true)
 	gate := dryrun.NeverAsking(c)
+	c.Narrowing("datacenter")
 	c.Do = func(args []string) error {
 		client, err := openForOne(c, args)
 		if err != nil {

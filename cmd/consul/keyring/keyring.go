@@ -36,6 +36,7 @@ encrypt, and a failed one fetches the keys when it returns.`).WithClient(false).
 	relay := c.Flags.Int("relay-factor", 0, "Number of other members that also relay each response, 0 to 5.")
 	local := c.Flags.Bool("local-only", false, "List only the pool of the agent's datacenter.")
 	c.Requires("format", "list", "list-primary")
+	c.Narrowing("remove")
 	c.Do = func(args []string) error {
 		actions := 0
 		for _, given := range []bool{*list, *listPrimary, *install != "", *use != "", *remove != ""} {

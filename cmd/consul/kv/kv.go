@@ -296,13 +296,16 @@ func (p *putter) writer(kv *api.KV, pair *api.KVPair) (write func() (bool, error
 func kvDeleteCommand(a *command.App) *command.Command {
 	c := a.New("consul kv delete [options] KEY_OR_PREFIX", "Deletes keys",
 		`Deletes a key, or all keys that begin with a prefix. Deleting a key that does not
-exist is not an error.
+exist is not an error. With -recurse, the prefix "" empties the KV store; at a terminal,
+the command asks first.
 
     $ consul kv delete redis/config/connections
     $ consul kv delete -recurse redis/`).WithClient(true)
 	cas := c.Flags.Bool("cas", false, "Delete only if the key has not changed since -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "With -cas: the expected ModifyIndex of the key, above 0.")
 	recurse := c.Flags.Bool("recurse", false, "Delete all keys that begin with KEY_OR_PREFIX.")
+	yes := c.Flags.Bool("yes", false, "Do not ask before emptying the KV store.")
+	c.Narrowing("modify-index", "datacenter")
 	c.Do = func(args []string) error {
 		// The prefix is required, even if it is "", so that nobody deletes all keys by mistake.
 		key, err := keyArgument(args, *recurse && len(args) > 0)
@@ -315,6 +318,8 @@ exist is not an error.
 			return command.Failure("Cannot specify -modify-index without -cas.")
 		case *cas && *index == 0:
 			return command.Failure("Cannot delete a key that does not exist. Provide a -modify-index greater than 0.")
+		case *recurse && key == "" && !*yes && c.Interactive() && !c.Confirm("The prefix is empty. Delete all keys of the KV store?"):
+			return command.Exit(1)
 		}
 		client, err := c.Open()
 		if err != nil {

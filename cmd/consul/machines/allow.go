@@ -38,11 +38,13 @@ acl:write and operator:read.
 		"in order to ping or register it. May be repeated.")
 	c.Flags.BoolVar(&change.remove, "remove", false, "Take these rights back.")
 	c.Requires("remove", "service", "external")
+	c.Narrowing("datacenter")
+	c.NonEmpty("datacenter")
 	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return c.UsageError("The name of one machine must be specified.")
 		}
-		if err := cmp.Or(c.RefuseEmpty("datacenter"), change.validate()); err != nil {
+		if err := change.validate(); err != nil {
 			return command.Failure("Error: %s", err)
 		}
 		client, err := c.Open()

@@ -44,10 +44,8 @@ needs acl:write and operator:write. For a new site, the token must also be globa
 		"May be repeated. Default: the servers' addresses.")
 	c.Exclusive("server", "new-datacenter", "branch")
 	c.Exclusive("datacenter", "new-datacenter", "branch")
+	c.NonEmpty("new-datacenter", "branch", "datacenter", "node")
 	return c.DoWithClient(func(client *api.Client) error {
-		if err := c.RefuseEmpty("new-datacenter", "branch", "datacenter", "node"); err != nil {
-			return command.Failure("Error: %s", err)
-		}
 		o.TTL = ttl.String()
 		switch {
 		case o.Uses < 1 || *ttl <= 0:
@@ -86,6 +84,7 @@ func cancelCommand(a *command.App) *command.Command {
 	c := a.New("consul invite cancel [options] ID", "Cancels an invitation",
 		`Makes an invitation invalid. The machines that have used it stay enrolled. The command
 needs acl:write and operator:write.`).WithClient(true)
+	c.Narrowing("datacenter")
 	c.Do = func(args []string) error {
 		if len(args) != 1 || !regexp.MustCompile(`^[0-9a-f]+$`).MatchString(args[0]) { // the invitation itself must not get into a URL
 			return c.UsageError(`The ID of one invitation must be specified; "consul invite list" shows them.`)

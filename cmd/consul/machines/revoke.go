@@ -21,12 +21,11 @@ needs acl:write and operator:write, and prints what the revocation cannot do.
     $ sudo consul revoke -site=shop-12`).WithClient(true)
 	var body struct{ Node, Site string }
 	c.Flags.StringVar(&body.Site, "site", "", "Revoke this datacenter or branch, with all its machines. This needs a global token.")
+	c.Narrowing("site", "datacenter")
+	c.NonEmpty("datacenter")
 	c.Do = func(args []string) error {
 		if len(args) > 1 || (len(args) == 0) == (body.Site == "") {
 			return c.UsageError("Either the name of one machine or -site must be specified.")
-		}
-		if err := c.RefuseEmpty("datacenter"); err != nil {
-			return command.Failure("Error: %s", err)
 		}
 		body.Node = strings.Join(args, "")
 		client, err := c.Open()

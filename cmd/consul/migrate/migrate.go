@@ -73,6 +73,8 @@ not be copied, or changed during the copy.`).WithClient(false)
 	c.Flags.StringVar(&m.tls.CertFile, "source-client-cert", "", "Client certificate file, if the source requires one.")
 	c.Flags.StringVar(&m.tls.KeyFile, "source-client-key", "", "Private key file for -source-client-cert.")
 	c.Flags.StringVar(&m.tls.ServerName, "source-tls-server-name", "", "Name expected in the source's certificate.")
+	c.Narrowing("only", "prefix", "source-datacenter")
+	c.NonEmpty("only", "prefix")
 	c.Requires("prune", "only", "prefix")
 	c.Do = func(args []string) error {
 		if len(args) != 1 {
@@ -122,9 +124,6 @@ func (m *migration) cluster(name string, client consulhttp.Client) *clustercopy.
 func (m *migration) start(ctx context.Context, source string) (same bool, err error) {
 	if m.timeout <= 0 {
 		return false, errors.New("-timeout must be positive, such as 5m")
-	}
-	if err := m.RefuseEmpty("only", "prefix"); err != nil {
-		return false, err
 	}
 	m.kinds = clustercopy.Kinds()
 	if m.only == "" && m.prefix != "" {

@@ -90,6 +90,7 @@ func raftRemovePeerCommand(a *command.App) *command.Command {
 members" still lists it, use "consul force-leave" instead.`).WithClient(true)
 	address := c.Flags.String("address", "", "Address (IP:port) of the server, as list-peers shows it.")
 	id := c.Flags.String("id", "", "ID of the server.")
+	c.Narrowing("address", "id", "datacenter")
 	return c.DoWithClient(func(client *api.Client) error {
 		w := c.Write()
 		var err error

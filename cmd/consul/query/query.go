@@ -102,6 +102,7 @@ func queryUpdateCommand(a *command.App) *command.Command {
 func queryDeleteCommand(a *command.App) *command.Command {
 	c := a.New("consul query delete [options] NAME_OR_ID", "Deletes a prepared query", "Deletes a prepared query.")
 	gate := dryrun.New(c)
+	c.Narrowing("datacenter")
 	return queryAction(c, 1, "deleting the query", func(client *api.Client, args []string) error {
 		q, err := findQuery(c, client, args[0])
 		if err != nil {

@@ -34,6 +34,8 @@ after a restart. With neither -enable nor -disable, lists what is in maintenance
 	service := c.Flags.String("service", "", "ID of a service of this agent, instead of the node.")
 	gate := dryrun.New(c)
 	c.Requires("dry-run", "enable", "disable")
+	c.Narrowing("service")
+	c.NonEmpty("service")
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err

@@ -173,6 +173,7 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 	id := c.Flags.String("id", "", "ID of the service.")
 	external := c.Flags.Bool("external", false, "Deregister services that were registered with -external, and their nodes.")
 	gate := dryrun.New(c)
+	c.Narrowing("id")
 	c.Do = func(args []string) error {
 		type target struct{ id, name string }
 		var targets []target

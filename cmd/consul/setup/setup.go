@@ -44,6 +44,7 @@ func newSetup(c *command.Command) *setup {
 	c.Flags.BoolVar(&s.useResolver, "resolver", false, `Also run "consul resolver on", which makes this machine resolve the agent's names.`)
 	c.Flags.BoolVar(&s.existing, "existing", false, "Keep the configuration and the data of an agent whose cluster has TLS and ACLs. "+
 		"The HTTP API options apply only with this flag.")
+	c.NonEmpty("dir", "node", "bind", "datacenter", "file", "restore")
 	c.Exclusive("dir", "resolver")
 	for _, name := range []string{"node", "bind", "resolver"} {
 		c.Exclusive("existing", name)
@@ -54,9 +55,6 @@ func newSetup(c *command.Command) *setup {
 // run calls create unless the machine has an identity, and then starts the agent.
 // The function "repeats" reports whether the command requests the identity that the machine already has.
 func (s *setup) run(ctx context.Context, create func(context.Context) error, repeats func(*trust.Machine) bool) (err error) {
-	if err := s.RefuseEmpty("dir", "node", "bind", "datacenter", "file", "restore"); err != nil {
-		return err
-	}
 	if s.layout, err = openLayout(s.dir); err != nil {
 		return err
 	}

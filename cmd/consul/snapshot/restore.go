@@ -49,6 +49,8 @@ Exit code 2 then means that some entries are blocked.`).WithClient(true)
 	c.Flags.BoolVar(&r.noBackup, "no-backup", false, "Do not back up the current state.")
 	r.addPartFlags()
 	c.Exclusive("backup", "no-backup")
+	c.Narrowing("only", "prefix", "datacenter")
+	c.NonEmpty("only", "prefix", "datacenter")
 	c.Do = func(args []string) error {
 		file, err := command.FileArgument(args)
 		if err != nil {

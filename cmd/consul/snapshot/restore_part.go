@@ -53,8 +53,8 @@ func (r *restorer) addPartFlags() {
 
 // kinds returns the kinds that -only selects, or nil for a full restore.
 func (r *restorer) kinds() (kinds []clustercopy.Kind, err error) {
-	if err := r.RefuseEmpty("only", "prefix"); err != nil || r.only == "" {
-		return nil, err
+	if r.only == "" {
+		return nil, nil
 	}
 	names := strings.Split(strings.ReplaceAll(r.only, " ", ""), ",")
 	if slices.Contains(names, "acls") {
