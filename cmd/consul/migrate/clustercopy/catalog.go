@@ -10,8 +10,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"consul.internal/federation/bridge"
+	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/catalog"
 )
 
@@ -46,8 +48,10 @@ func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
 		}
 	}
 	found := make([][]*entry, len(nodes))
+	var unread atomic.Bool
 	err := each(ctx, workers, external, func(ctx context.Context, i int) error {
-		n, filtered, err := bridge.ReadNode(ctx, c, nodes[i].Name)
+		reader := &scopeReader{Cluster: c}
+		n, filtered, err := bridge.ReadNode(ctx, reader, nodes[i].Name)
 		if filtered {
 			err = errors.New("ACLs hide some of the node's services from the token: use a management token")
 		}
@@ -55,15 +59,40 @@ func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
 		case Fatal(err):
 			return err
 		case err != nil:
+			unread.Store(true)
 			found[i] = []*entry{{key: catalog.Fold(nodes[i].Name), name: nodes[i].Name, err: err}}
 		case n != nil:
 			found[i] = entriesOf(n)
+			for _, e := range found[i] {
+				e.err = cmp.Or(reader.reply.Node.Check(), reader.reply.Services[e.id].Check())
+			}
 		}
 		return nil
 	})
 	l.entries = slices.Concat(found...)
-	l.partial = l.partial || slices.ContainsFunc(l.entries, func(e *entry) bool { return e.err != nil })
+	l.partial = l.partial || unread.Load()
 	return l, err
+}
+
+// scopeReader keeps the scopes of a node and its services while bridge.ReadNode reads them, because the catalog's types lack those fields.
+type scopeReader struct {
+	*Cluster
+	reply struct {
+		Node     Scope
+		Services map[string]Scope // by ID
+	}
+}
+
+func (r *scopeReader) Do(ctx context.Context, method, path string, in, out any) (consulhttp.Meta, error) {
+	var text json.RawMessage
+	meta, err := r.Cluster.Do(ctx, method, path, in, &text)
+	if err != nil {
+		return meta, err
+	}
+	_ = json.Unmarshal(text, &r.reply) // the list of checks has another shape, and changes nothing
+	dec := json.NewDecoder(bytes.NewReader(text))
+	dec.UseNumber()
+	return meta, dec.Decode(out)
 }
 
 // bridged reports whether the bridge to a followed Consul cluster has written n.

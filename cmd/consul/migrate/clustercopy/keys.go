@@ -60,6 +60,7 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 		Flags        uint64
 		CreateIndex  uint64
 		ModifyIndex  uint64
+		Scope
 	}
 	l := new(listing)
 	below := keyPath(c.KeyPrefix)
@@ -77,7 +78,8 @@ func listKeys(ctx context.Context, c *Cluster) (*listing, error) {
 		if k.Session != "" {
 			e.locked = "a session holds its lock"
 		}
-		if strings.Contains(k.Key, "\uFFFD") { // JSON substitutes U+FFFD for invalid UTF-8
+		e.err = k.Scope.Check()
+		if e.err == nil && strings.Contains(k.Key, "\uFFFD") { // JSON substitutes U+FFFD for invalid UTF-8
 			var found struct {
 				Results []struct{ KV struct{ CreateIndex uint64 } }
 			}

@@ -196,6 +196,7 @@ func Compare(ctx context.Context, k Kind, from, to *Cluster) (*Plan, error) {
 		rest[e.key] = e
 	}
 	for _, e := range source.entries {
+		e.err = cmp.Or(e.err, e.body.scope().Check())
 		if dest.agents[e.node] {
 			e.err = errors.New("an agent of the destination has this node name: register the service at that agent")
 		}

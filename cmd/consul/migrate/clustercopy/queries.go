@@ -1,6 +1,9 @@
 package clustercopy
 
-import "net/http"
+import (
+	"cmp"
+	"net/http"
+)
 
 // queries returns the Kind for prepared queries. Unnamed queries are matched by content. Their IDs
 // act as secrets and are not shown.
@@ -21,6 +24,7 @@ func queries() Kind {
 			} else if e.body.text("Token") == hiddenSecret {
 				e.err = errHidden
 			}
+			e.err = cmp.Or(e.err, service.scope().Check())
 		}}.kind()
 	k.path = nil // skip the recheck before writes: reading a single query returns a different JSON shape
 	return k

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/agent"
+	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/configs"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -20,7 +21,10 @@ import (
 // oldService is a service registration as persisted in the old agent's services/ directory.
 type oldService struct {
 	Token   string
-	Service *catalog.Service
+	Service *struct {
+		catalog.Service
+		clustercopy.Scope
+	}
 	// Format and Sidecar appear only in files written by our own agent, not by Consul.
 	Format  int
 	Sidecar *definition.Sidecar
@@ -71,7 +75,10 @@ func (c *conversion) readRegistrations(p *agent.Preload, s *configs.Settings) er
 			if old.Service == nil || old.Service.Name == "" {
 				return errors.New("the old agent's service file contains no service: register that service again at the new agent")
 			}
-			svc := old.Service
+			svc := &old.Service.Service
+			if err := old.Service.Scope.Check(); err != nil {
+				return fmt.Errorf("service %q: %w", cmp.Or(svc.ID, svc.Name), err)
+			}
 			svc.ID, svc.Weights = cmp.Or(svc.ID, svc.Name), cmp.Or(svc.Weights, catalog.DefaultWeights)
 			if services[svc.ID] {
 				return nil // the configuration takes precedence

@@ -67,6 +67,7 @@ func TestOldFiles(t *testing.T) {
 		"node ID is a pipe":     {files{"data/node-id": "|"}, "not a regular file", ""},
 		"node ID is damaged":    {files{"data/node-id": "x"}, "has no UUID", ""},
 		"wrong data directory":  {files{"data/node-id": ""}, "check -data-dir", ""},
+		"service in namespace":  {files{"data/services/1": `{"Token":"s3cret","Service":{"Service":"a","Namespace":"team"}}`}, `namespace "team"`, "s3cret"},
 		"service is a link":     {files{"other": `{"Token":"s3cret","Service":{"Service":"a"}}`, "data/services/1": "-> ../../other"}, "services/1", "s3cret"},
 		"environment":           {files{"etc/consul.env": "A=b"}, "new/etc/consul.env: A=b", ""},
 		"environment is a link": {files{"other": "s3cret", "etc/consul.env": "-> ../other"}, "consul.env is not copied", "s3cret"},
