@@ -34,8 +34,18 @@ func (s *source) isBehind(id *trust.Identity) bool {
 	return rival == "" || (rival != id.ConfirmedRoot && !slices.Contains(s.abandoned, id.Ledger.RootID()))
 }
 
+// isHeld reports whether the source must get no secrets, because it is behind, and it or its site has claims.
+func (s *source) isHeld(id *trust.Identity) bool {
+	_, claims := id.Unconfirmed[s.ID()]
+	return (claims || id.HoldsSite(s.Site)) && s.isBehind(id)
+}
+
 // receive merges what a source has sent. From a source that is behind, it only notes the claims.
-func (k *Keeper) receive(id *trust.Identity, from *source, l *trust.Ledger) {
+// It takes nothing and returns false if a revocation or a new root has locked the source out since the handshake.
+func (k *Keeper) receive(id *trust.Identity, from *source, l *trust.Ledger) (recognized bool) {
+	if _, err := id.Ledger.Recognize(from.chain); err != nil {
+		return false
+	}
 	l = l.For(from.Machine, &id.Self)
 	var claims trust.Claims
 	if from.isBehind(id) {
@@ -53,6 +63,7 @@ func (k *Keeper) receive(id *trust.Identity, from *source, l *trust.Ledger) {
 		}
 	}
 	k.setClaims(id, from.ID(), claims)
+	return true
 }
 
 // mergeCurrent merges a ledger that is not behind. What a new root drops from the machine's own ledger awaits a confirmation.
@@ -139,14 +150,12 @@ func (k *Keeper) MergeStored(l *trust.Ledger) (complete bool) {
 	return complete
 }
 
-// screen receives a ledger. It reports whether the source must get no secrets, because it is behind, and it or its site has claims.
-func (k *Keeper) screen(from *source, l *trust.Ledger) (held bool) {
-	k.change(func(id *trust.Identity) {
-		k.receive(id, from, l)
-		_, claims := id.Unconfirmed[from.ID()]
-		held = (claims || id.HoldsSite(from.Site)) && from.isBehind(id)
-	})
-	return held
+// screen receives a ledger, and returns the state that decides what the source may get.
+func (k *Keeper) screen(from *source, l *trust.Ledger) *State {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.changeLocked(func(id *trust.Identity) { k.receive(id, from, l) }, nil)
+	return k.State()
 }
 
 // heldError says that a peer withholds its new root from this server.

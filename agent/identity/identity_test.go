@@ -85,7 +85,7 @@ func TestLaggingServerKeepsTheNewKey(t *testing.T) {
 	k := newKeeper(t, savedServer(t))
 	s := k.State()
 	k.Merge(&trust.Ledger{LAN: s.Ledger.LAN.Rotate(s.LAN + 1)})
-	if _, err := k.answer(&trust.Machine{Site: s.Self.Site}, nil); err == nil {
+	if _, err := k.answer(k.State(), &trust.Machine{Site: s.Self.Site}, nil); err == nil {
 		t.Error("a client agent that may be revoked has got the key")
 	}
 }

@@ -290,10 +290,12 @@ func (k *Keeper) addresses(datacenter string) ([]string, Dial) {
 
 // accept applies the updates in a server's answer, and the new certificate if a renewal is due.
 func (k *Keeper) accept(ctx context.Context, datacenter string, peer *source, out *enroll.Answer) {
-	defer k.noteClock(peer.Name, out.Clock)
+	recognized := false
 	k.change(func(id *trust.Identity) {
 		behind := peer.isBehind(id)
-		k.receive(id, peer, out.Ledger)
+		if recognized = k.receive(id, peer, out.Ledger); !recognized {
+			return
+		}
 		offered := &trust.Identity{Chain: out.Chain, Ledger: id.Ledger}
 		if id.NeedsRenewal(time.Now()) && !offered.NeedsRenewal(time.Now()) {
 			id.Chain = out.Chain
@@ -307,6 +309,10 @@ func (k *Keeper) accept(ctx context.Context, datacenter string, peer *source, ou
 			id.TakeSecrets(out.Secrets)
 		}
 	})
+	if !recognized {
+		return
+	}
+	defer k.noteClock(peer.Name, out.Clock)
 	if !k.State().Self.Server {
 		k.noteAge(peer, out.Ledger)
 	}
@@ -327,42 +333,40 @@ func (k *Keeper) exchangeAt(ctx context.Context, dial Dial, addr, datacenter str
 	if err != nil || (!withheld && !out.Held) {
 		return peer, out, err
 	}
-	switch holds := k.screen(peer, out.Ledger); {
+	switch s := k.screen(peer, out.Ledger); {
 	case out.Held:
 		return nil, nil, heldError{peer.Name, peer.Site.Datacenter}
-	case holds:
+	case peer.isHeld(s.Identity):
 		return nil, nil, fault.Newf(fault.Conflict, `server %s has missed a new root, and its changes await a confirmation: run "consul status"`, peer.Name)
 	}
 	peer, out, _, err = k.exchangeOnce(ctx, dial, addr, datacenter, peer.ID())
 	return peer, out, err
 }
 
-// exchangeOnce sends one offer. It withholds a server's secrets from a peer that is behind, unless that peer has the ID cleared.
+// exchangeOnce sends one offer. It withholds a server's secrets from a peer that is behind, unless that peer has the ID cleared and
+// is still not held.
+//
+// The dial, the handshake and the search for former servers can each take seconds, so the offer comes from the state after them.
+// An earlier ledger could lack a thief's record, and the peer would then answer with its new root.
 func (k *Keeper) exchangeOnce(ctx context.Context, dial Dial, addr, datacenter, cleared string) (peer *source, _ *enroll.Answer,
 	withheld bool, _ error) {
-	s := k.State()
-	out, err := dial.exchange(ctx, addr, s.Identity, func(chain []*x509.Certificate) (*enroll.Offer, error) {
-		m, err := s.Ledger.Recognize(chain)
+	out, err := dial.exchange(ctx, addr, k.State().Identity, func(chain []*x509.Certificate) (*enroll.Offer, error) {
+		s, witness := k.State(), enroll.Follows
+		m, err := s.serverOf(datacenter, chain)
+		if err == nil && s.Ledger.IsOfUnknownRebuild(m) {
+			witness = k.witness(ctx, m.Site)
+			s = k.State()
+			m, err = s.serverOf(datacenter, chain)
+		}
 		if err != nil {
-			return nil, fault.Newf(fault.Unavailable, "this machine does not trust it: %v", err)
-		}
-		expected := m.Site == s.Self.Site && m.Server && m.Key != s.Self.Key
-		if datacenter != s.Self.Site.Datacenter {
-			expected = m.HoldsRoot() && (datacenter == anyHub || datacenter == m.Site.Datacenter)
-		}
-		if !expected {
-			return nil, fault.Newf(fault.NoRoute, "the address leads to machine %s of %s", m.Name, m.Site.Datacenter)
+			return nil, err
 		}
 		peer = &source{Machine: m, chain: chain}
-		witness := enroll.Follows
-		if s.Ledger.IsOfUnknownRebuild(m) {
-			witness = k.witness(ctx, m.Site)
-		}
 		if !s.Self.Server {
 			return &enroll.Offer{Seed: s.Seed(), Fetches: true, Digests: s.Secrets().Digests(), Witness: witness, Keys: k.keyReport(s)}, nil
 		}
 		l := s.Ledger.For(&s.Self, m)
-		if withheld = m.ID() != cleared && peer.isBehind(s.Identity); withheld {
+		if withheld = peer.isHeld(s.Identity) || (m.ID() != cleared && peer.isBehind(s.Identity)); withheld {
 			l = l.WithoutSecrets()
 		}
 		return &enroll.Offer{Ledger: l, Witness: witness, Abandoned: s.Abandoned}, nil
@@ -370,10 +374,26 @@ func (k *Keeper) exchangeOnce(ctx context.Context, dial Dial, addr, datacenter, 
 	switch {
 	case err == nil:
 		peer.abandoned = out.Abandoned
-	case errors.Is(err, fault.Denied) && peer != nil && peer.isBehind(s.Identity):
+	case errors.Is(err, fault.Denied) && peer != nil && peer.isBehind(k.State().Identity):
 		err = staleRefusal{trust.StaleRefusal{Server: peer.Name, Datacenter: peer.Site.Datacenter}}
 	}
 	return peer, out, withheld, err
+}
+
+// serverOf returns the machine that has presented chain, or an error unless that is another trusted server of the datacenter.
+func (s *State) serverOf(datacenter string, chain []*x509.Certificate) (*trust.Machine, error) {
+	m, err := s.Ledger.Recognize(chain)
+	if err != nil {
+		return nil, fault.Newf(fault.Unavailable, "this machine does not trust it: %v", err)
+	}
+	expected := m.Site == s.Self.Site && m.Server && m.Key != s.Self.Key
+	if datacenter != s.Self.Site.Datacenter {
+		expected = m.HoldsRoot() && (datacenter == anyHub || datacenter == m.Site.Datacenter)
+	}
+	if !expected {
+		return nil, fault.Newf(fault.NoRoute, "the address leads to machine %s of %s", m.Name, m.Site.Datacenter)
+	}
+	return m, nil
 }
 
 // noteExchange records and logs a refusal. Other components already report servers that do not answer.

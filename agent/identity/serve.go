@@ -21,8 +21,9 @@ const tokenWait = time.Second
 // Serve handles the server side of another machine's exchange. The handshake has verified only that the peer possesses a key.
 func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
 	chain := c.ConnectionState().PeerCertificates
-	peer, unknown := k.State().Ledger.Recognize(chain)
-	return enroll.ServeExchange(ctx, c, unknown == nil && peer.Server, func(ctx context.Context, in *enroll.Offer) (*enroll.Answer, error) {
+	sender, err := k.State().Ledger.Recognize(chain)
+	return enroll.ServeExchange(ctx, c, err == nil && sender.Server, func(ctx context.Context, in *enroll.Offer) (*enroll.Answer, error) {
+		peer, unknown := k.State().Ledger.Recognize(chain) // the peer may have delayed its offer past a revocation or a new root
 		switch {
 		case !k.open.Load():
 			return nil, fault.Newf(fault.Unavailable, "it is starting: try again")
@@ -48,9 +49,12 @@ func (k *Keeper) exchangeLedgers(peer *source, in *enroll.Offer) (*enroll.Answer
 	if in.Ledger == nil || (self.Site.Branch && peer.Site != self.Site) {
 		return nil, fault.Newf(fault.Invalid, "it does not accept requests from datacenter %s: check federation.link", peer.Site.Datacenter)
 	}
-	held := k.screen(peer, in.Ledger)
-	out, err := k.answer(peer.Machine, nil)
-	if err == nil && held {
+	s := k.screen(peer, in.Ledger)
+	if _, err := s.Ledger.Recognize(peer.chain); err != nil {
+		return nil, err
+	}
+	out, err := k.answer(s, peer.Machine, nil)
+	if err == nil && peer.isHeld(s.Identity) {
 		out.Ledger, out.Held = out.Ledger.WithoutSecrets(), true
 	}
 	return out, err
@@ -74,7 +78,7 @@ func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, chain []*
 		}
 		unconfirmed = err != nil
 	}
-	out, err := k.answer(peer, chain[0])
+	out, err := k.answer(k.State(), peer, chain[0])
 	if err == nil {
 		out.Secrets, out.Unconfirmed = secrets, unconfirmed
 	}
@@ -109,7 +113,7 @@ func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enrol
 		return nil, fault.Newf(fault.Unavailable, `its leader could not record the machine (%v): run "consul doctor" there, and try again`, err)
 	}
 	k.Merge(trust.Of(&admitted.Machine))
-	out, err := k.answer(&admitted.Machine, leaf)
+	out, err := k.answer(k.State(), &admitted.Machine, leaf)
 	if err == nil {
 		out.Primary, out.Secrets = admitted.Primary, admitted.Secrets
 	}
@@ -117,8 +121,8 @@ func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enrol
 }
 
 // answer returns the data that peer is allowed to see. If leaf is not nil, the answer includes a new certificate for leaf's key.
-func (k *Keeper) answer(peer *trust.Machine, leaf *x509.Certificate) (_ *enroll.Answer, err error) {
-	s := k.State() // one state decides about the revocation and supplies the keys
+// The one state s decides about the revocation and supplies the keys.
+func (k *Keeper) answer(s *State, peer *trust.Machine, leaf *x509.Certificate) (_ *enroll.Answer, err error) {
 	remote := peer.Site != s.Self.Site
 	switch {
 	case s.Ledger.IsRevoked(peer):

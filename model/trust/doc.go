@@ -91,6 +91,8 @@
 //   - The copy in raft can be behind too. It then supplies only client agents, cancellations, the LAN keyring and the rollback. The
 //     leader deletes its claims before it writes the new root.
 //   - A refusal by a peer that is behind does not count as a refusal of the machine.
+//   - A machine judges its peer again for each message that it sends or receives, by its ledger of that moment. A slow dial thus
+//     hides no claim, and a peer gains nothing by delaying a message past a revocation or a new root.
 //
 // Two sites that have each made a root hold each other, until an operator has confirmed the rival root at both. The merge then picks
 // one list. A server that gives up its roots says so in its exchanges, so that its client agents and other sites follow it.
