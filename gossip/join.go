@@ -89,6 +89,7 @@ type Joiner struct {
 	began   time.Time // start of this series of attempts; zero while other members are alive
 	pause   time.Duration
 	found   bool
+	joined  bool // an attempt has exchanged state with another member
 	missing bool // some of RetryJoin could not be joined
 	warning logx.Throttle
 
@@ -193,8 +194,8 @@ func (j *Joiner) rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// attempt joins every address that does not already belong to a live member. It returns an error
-// if this agent is still alone although it is configured to join others.
+// attempt joins every address that is not known. It returns an error if this agent is still alone although it is configured to
+// join others.
 func (j *Joiner) attempt(ctx context.Context) error {
 	discovered, undiscovered := j.discover(ctx)
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
@@ -224,6 +225,7 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	} else if own || len(j.RetryJoin) == 0 {
 		err = nil // RetryJoin lists only this agent
 	}
+	j.joined = j.joined || n > 0
 	j.missing = unresolved || n < len(targets)
 	alone = j.pool.alone() || j.incomplete()
 	if !alone || !j.missing {
@@ -258,9 +260,14 @@ func (j *Joiner) discover(ctx context.Context) ([]string, error) {
 	return j.cloud.hosts(ctx, maxAge)
 }
 
-// known returns the addresses of this agent and all live members, which need not be joined.
+// known returns the addresses that need not be joined: that of this agent and, after its first join, those of all live members.
+// Before that join, the members may come from gossip that was meant for a former process at this address. They would then keep
+// that process's node ID and tags until their next periodic exchange.
 func (j *Joiner) known() map[netip.AddrPort]bool {
 	at := map[netip.AddrPort]bool{j.pool.Advertised(): true}
+	if !j.joined {
+		return at
+	}
 	for _, m := range j.pool.serfMembers() {
 		if m.Status == serf.StatusAlive && m.Name != j.Self {
 			at[netip.AddrPortFrom(toAddr(m.Addr), m.Port)] = true
