@@ -247,7 +247,9 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 	case *rpc.LeaderReply:
 		out.Leader = w.name
 	case *rpc.RaftConfigurationReply:
-		out.Foreign = []string{w.name}
+		if w.many > 0 { // an empty world is healthy
+			out.Foreign = []string{w.name}
+		}
 		out.Servers = []*rpc.RaftServer{{ID: w.name, Node: w.name, Address: w.name}}
 	case *rpc.AutopilotStateReply:
 		out.Servers = map[string]rpc.AutopilotServer{w.name: {ID: w.name, Name: w.name, Address: w.name, Version: w.name, Status: w.name}}
