@@ -20,6 +20,9 @@ var olderTokens = map[string]tokens.Kind{
 	"acl_replication_token":  tokens.Replication,
 }
 
+// agentToken is the body of /v1/agent/token/.
+type agentToken struct{ Token string }
+
 // token serves /v1/agent/token/, which sets one of the agent's own tokens.
 func (s agentAPI) token(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if !s.config().ACLs {
@@ -28,7 +31,7 @@ func (s agentAPI) token(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.Need(r, acl.Agent, s.config().NodeName, acl.Write); err != nil {
 		return nil, err
 	}
-	var in struct{ Token string }
+	var in agentToken
 	if err := edge.Decode(r, &in); err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -108,7 +107,7 @@ func (b *bodies) read(w http.ResponseWriter, r *http.Request, limit bodyLimit, t
 		}
 		return done, err
 	}
-	r.Body, r.ContentLength = bufferedBody{bytes.NewBuffer(body)}, int64(len(body))
+	r.Body, r.ContentLength = edge.BufferedBody(body), int64(len(body))
 	return done, nil
 }
 
@@ -131,11 +130,6 @@ func readAll(r io.Reader, room []byte, limit int64) ([]byte, error) {
 		}
 	}
 }
-
-// bufferedBody is an in-memory request body, which edge.Body returns without copying.
-type bufferedBody struct{ *bytes.Buffer }
-
-func (bufferedBody) Close() error { return nil }
 
 // countingReader adds the number of bytes it reads to a shared total, and fails once that total
 // exceeds maxBodies.

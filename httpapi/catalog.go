@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/internal/shape"
 	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
@@ -30,6 +31,35 @@ type registration struct {
 	Service         *catalogService
 	Check           *catalog.Check
 	Checks          []*catalog.Check
+}
+
+// registrationFields describes a registration with all that clients send.
+type registrationFields struct {
+	registration
+	catalogRequest
+	Locality catalog.Locality `unknown:"warn"`
+	Service  edge.ServiceFields
+	Check    edge.CheckFields
+	Checks   []edge.CheckFields
+
+	// A node that was read from the catalog has these.
+	CreateIndex, ModifyIndex fields.Ignored
+	Meta                     fields.Unused
+}
+
+// catalogRequest has what clients add to a write to the catalog. Those that put a token here also send it in the usual way.
+type catalogRequest struct {
+	fields.Tenancy
+	Token        fields.Ignored
+	WriteRequest struct{ Token fields.Ignored }
+}
+
+// deregistration is the body of /v1/catalog/deregister.
+type deregistration struct {
+	Datacenter, Node, ServiceID, CheckID string
+
+	catalogRequest
+	Address fields.Ignored
 }
 
 // catalogService is a service whose weights are optional.
@@ -98,7 +128,7 @@ func (s catalogAPI) register(w http.ResponseWriter, r *http.Request) (any, error
 }
 
 func (s catalogAPI) deregister(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var body struct{ Datacenter, Node, ServiceID, CheckID string }
+	var body deregistration
 	if err := edge.Decode(r, &body); err != nil {
 		return nil, err
 	}

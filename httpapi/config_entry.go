@@ -18,8 +18,8 @@ import (
 func configRoutes(b *edge.Base) []edge.Route {
 	a := configHandlers{b}
 	return []edge.Route{
-		edge.Put("/v1/config", a.write),
-		edge.On("/v1/config/", a.below, http.MethodGet, http.MethodDelete),
+		edge.Put("/v1/config", a.write).Takes(edge.Write{}), // the decoder of config entries refuses unknown fields
+		edge.On("/v1/config/", a.below, http.MethodGet, http.MethodDelete).Takes(edge.Bare()),
 		edge.Get("/v1/internal/config/waiting/", a.waiting),
 	}
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 
@@ -57,11 +58,20 @@ func (s coordinateAPI) node(w http.ResponseWriter, r *http.Request) (any, error)
 	return found, nil
 }
 
+// coordinateBody is the body of /v1/coordinate/update.
+type coordinateBody struct {
+	catalog.NodeCoordinate
+	catalogRequest
+	Datacenter string
+}
+
 func (s coordinateAPI) update(_ http.ResponseWriter, r *http.Request) (any, error) {
-	in := &rpc.CoordinateUpdateRequest{Target: edge.Target(r)}
-	if err := edge.Decode(r, &in.NodeCoordinate); err != nil {
+	var body coordinateBody
+	if err := edge.Decode(r, &body); err != nil {
 		return nil, err
 	}
+	in := &rpc.CoordinateUpdateRequest{Target: edge.Target(r), NodeCoordinate: body.NodeCoordinate}
+	in.Datacenter = cmp.Or(in.Datacenter, body.Datacenter)
 	if _, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CoordinateUpdate, in); err != nil {
 		return nil, edge.Remote(err)
 	}

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -66,13 +65,15 @@ type drainBody struct {
 	DryRun bool // same as ?dry-run, because the official client cannot add a query parameter to a write
 }
 
-// decode reads and validates the body. It rejects unknown fields, because ignoring a misspelled field could drain more than
-// intended.
+type drainFields struct {
+	drainBody
+	Service string `empty:"which would drain all services: name one, or leave the field out"`
+}
+
+// decode reads and validates the body.
 func (b *drainBody) decode(r *http.Request) (err error) {
-	dec := json.NewDecoder(r.Body)
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(b); err != nil {
-		return edge.DecodeFailed(err)
+	if err := edge.Decode(r, b); err != nil {
+		return err
 	}
 	if b.DrainOrder.For, err = time.ParseDuration(cmp.Or(b.For, "0")); err != nil {
 		return fault.Newf(fault.Invalid, "invalid drain: For has the invalid value %.40q: use a duration such as 2h or 90m", b.For)

@@ -1,9 +1,7 @@
 package httpapi
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"net/http"
 	"slices"
 	"sync"
@@ -34,18 +32,14 @@ func (s operatorAPI) acceptDatacenter(_ http.ResponseWriter, r *http.Request) (a
 	return rpc.Call(r.Context(), s.deps.Caller, rpc.AcceptDatacenter, &rpc.AcceptDatacenterRequest{Target: edge.Target(r), Name: name})
 }
 
+type promotionBody struct{ DryRun, Force, Handover bool }
+
 // promote serves PUT /v1/operator/federation/promote.
 func (s operatorAPI) promote(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var options struct{ DryRun, Force, Handover bool }
-	body, err := edge.Body(r)
-	if err != nil {
-		return nil, err
-	}
-	if len(body) > 0 { // reject unknown fields, so that a misspelled DryRun does not cause a real promotion
-		dec := json.NewDecoder(bytes.NewReader(body))
-		dec.DisallowUnknownFields()
-		if err := dec.Decode(&options); err != nil {
-			return nil, edge.DecodeFailed(err)
+	var options promotionBody
+	if r.ContentLength != 0 {
+		if err := edge.Decode(r, &options); err != nil {
+			return nil, err
 		}
 	}
 	in := &rpc.PromoteRequest{Target: edge.Target(r), DryRun: options.DryRun, Force: options.Force, Handover: options.Handover}

@@ -9,12 +9,15 @@ import (
 	"consul.internal/rpc"
 )
 
+// heartbeatBody may have unknown fields, so that a newer consul-kubernetes keeps its services alive at an older agent.
+type heartbeatBody struct {
+	Node     string
+	Meta     map[string]string
+	Outdated bool
+}
+
 func (s catalogAPI) heartbeat(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var body struct {
-		Node     string
-		Meta     map[string]string
-		Outdated bool
-	}
+	var body heartbeatBody
 	if err := edge.Decode(r, &body); err != nil {
 		return nil, err
 	}

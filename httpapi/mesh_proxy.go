@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 
@@ -24,17 +25,23 @@ func (s agentAPI) proxyStatus(_ http.ResponseWriter, r *http.Request) (any, erro
 	return status, nil
 }
 
+// virtualIPs is the body of /v1/internal/service-virtual-ip.
+type virtualIPs struct {
+	Service, Datacenter string
+	ManualVIPs          []string
+	catalogRequest
+}
+
 // assignVirtual sets a service's manually assigned virtual IPs.
 func (s catalogAPI) assignVirtual(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var in struct {
-		Service    string
-		ManualVIPs []string
-	}
+	var in virtualIPs
 	if err := edge.Decode(r, &in); err != nil {
 		return nil, err
 	}
+	t := edge.Target(r)
+	t.Datacenter = cmp.Or(t.Datacenter, in.Datacenter)
 	out, err := rpc.Call(r.Context(), s.Caller, rpc.CatalogAssignVirtual, &rpc.AssignVirtualRequest{
-		Target: edge.Target(r), Service: in.Service, Addresses: in.ManualVIPs,
+		Target: t, Service: in.Service, Addresses: in.ManualVIPs,
 	})
 	if err != nil {
 		return nil, edge.Remote(err)

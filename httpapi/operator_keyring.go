@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -9,6 +8,7 @@ import (
 	"strconv"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
@@ -69,6 +69,12 @@ func (s operatorAPI) keyring(_ http.ResponseWriter, r *http.Request) (any, error
 	return pools, nil
 }
 
+type keyringBody struct {
+	Key                string
+	Token, RelayFactor fields.Ignored
+	LocalOnly          fields.Unused
+}
+
 func keyringRequest(r *http.Request) (*rpc.KeyringRequest, error) {
 	in := &rpc.KeyringRequest{Target: edge.Target(r), Op: keyringOps[r.Method]}
 	q := r.URL.Query()
@@ -90,9 +96,9 @@ func keyringRequest(r *http.Request) (*rpc.KeyringRequest, error) {
 	if local {
 		return nil, edge.BadRequest("local-only can only be used for list requests")
 	}
-	var body struct{ Key string }
-	if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
-		return nil, edge.BadRequest(fmt.Sprintf("Request decode failed: %v", err))
+	var body keyringBody
+	if err := edge.Decode(r, &body); err != nil {
+		return nil, err
 	}
 	if body.Key == "" {
 		return nil, edge.BadRequest("Missing Key: the gossip key, in base64, as consul keygen prints it")

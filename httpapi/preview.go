@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/model/preview"
 	"consul.internal/rpc"
 )
@@ -26,7 +27,7 @@ func previewRoutes(b *edge.Base, node string) []edge.Route {
 	users := func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return rpc.Call(r.Context(), b.Caller, rpc.ACLTokenUsers, &rpc.TokenUsersRequest{Target: edge.Target(r)})
 	}
-	return []edge.Route{edge.Put(preview.Path, change), edge.Get("/v1/internal/acl/users", users)}
+	return []edge.Route{edge.Put(preview.Path, change).Takes(edge.Own[preview.Change](fields.RefuseZero)), edge.Get("/v1/internal/acl/users", users)}
 }
 
 func decodeChange(r *http.Request, c *preview.Change, node string) error {

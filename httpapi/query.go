@@ -42,13 +42,12 @@ func (s queryAPI) general(w http.ResponseWriter, r *http.Request) (any, error) {
 		return edge.List(out.Queries), nil
 	}
 	in := &rpc.QueryApplyRequest{Target: edge.Target(r), Op: rpc.QueryCreate, Query: new(query.Query)}
-	var body queryBody
-	if err := body.decode(r, in.Query); err != nil {
+	if err := decodeQuery(r, in.Query); err != nil {
 		return nil, err
 	}
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.QueryApply, in)
 	if err != nil {
-		return nil, edge.Remote(body.explain(err))
+		return nil, edge.Remote(err)
 	}
 	return struct{ ID string }{out.ID}, nil
 }
@@ -71,16 +70,15 @@ func (s queryAPI) specific(w http.ResponseWriter, r *http.Request) (any, error) 
 		return edge.List(out.Queries), nil
 	}
 	in := &rpc.QueryApplyRequest{Target: edge.Target(r), Op: rpc.QueryDelete, Query: new(query.Query)}
-	var body queryBody
 	if r.Method == http.MethodPut {
 		in.Op, in.Restore = rpc.QueryUpdate, edge.Restores(r)
-		if err := body.decode(r, in.Query); err != nil {
+		if err := decodeQuery(r, in.Query); err != nil {
 			return nil, err
 		}
 	}
 	in.Query.ID = id // the path takes precedence over the body
 	_, err = rpc.Call(r.Context(), s.deps.Caller, rpc.QueryApply, in)
-	return nil, edge.Remote(body.explain(err))
+	return nil, edge.Remote(err)
 }
 
 // request returns the parameters for executing a query.

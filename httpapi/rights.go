@@ -11,9 +11,6 @@ import (
 	"consul.internal/rpc"
 )
 
-// lacksPath is the path of the permission check endpoint, which uses PUT but is read-only.
-const lacksPath = "/v1/internal/acl/lacks"
-
 // lacks returns the subset of the requested permissions that the request's token does not have.
 func (s agentAPI) lacks(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var question acl.Question

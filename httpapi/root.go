@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"crypto/subtle"
 	"errors"
 	"net/http"
@@ -53,7 +52,7 @@ func (s *Server) rootTokens(rt edge.Route, r *http.Request) []string {
 
 // handleAsRoot serves a request from root. If all tokens are refused, it returns the first refusal.
 func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Request) (_ any, refusal error) {
-	body, buffered := r.Body.(bufferedBody)
+	body, buffered := r.Body.(edge.Buffered)
 	for _, token := range s.rootTokens(rt, r) {
 		if isWrite(rt, r) {
 			s.deps.Root.Expire(token) // "consul allow" may have changed it a moment ago
@@ -62,7 +61,7 @@ func (s *Server) handleAsRoot(rt edge.Route, w http.ResponseWriter, r *http.Requ
 		attempt.Header.Del(trust.LocalSecretHeader)
 		attempt.Header.Set("X-Consul-Token", token)
 		if buffered {
-			attempt.Body = bufferedBody{bytes.NewBuffer(body.Bytes())}
+			attempt.Body = edge.BufferedBody(body.Bytes())
 		}
 		v, err := rt.Handle(w, attempt)
 		if err == nil || edge.StatusOf(err) != http.StatusForbidden || streamsBody(r) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/warning"
@@ -212,6 +211,10 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			s.fail(w, r, err)
 			return
 		}
+		if err := rt.CheckWrite(h, r); err != nil {
+			s.fail(w, r, err)
+			return
+		}
 		if r.Method == http.MethodGet {
 			// Reads may block for minutes, so cancel them when the server closes.
 			var done func()
@@ -221,18 +224,28 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 		r = edge.WithToken(r, s.deps.Tokens.Default())
 		r = s.withOrigin(r)
 		v, err := s.handle(rt, w, r)
-		for _, text := range warning.From(h) {
-			s.log.Warn("a request has written something that has no effect", zap.String("warning", string(text)))
-		}
 		if err != nil {
 			s.fail(w, r, err)
 			return
 		}
+		s.logWarnings(r, warning.From(h))
 		if _, done := v.(edge.SentResponse); done {
 			return
 		}
 		s.answer(w, r, v)
 	})
+}
+
+// The log takes warningRate warnings a second after a burst, because a client may repeat its write without end.
+const warningRate, warningBurst = 1, 100
+
+func (s *Server) logWarnings(r *http.Request, warnings warning.List) {
+	for _, text := range warnings {
+		if s.warningLog.Allow(time.Now()) {
+			s.log.Warn("a request has written something that has no effect", zap.String("warning", string(text)),
+				zap.String("url", audit.Path(r.URL.Path, edge.Token(r))), zap.String("from", r.RemoteAddr))
+		}
+	}
 }
 
 func (s *Server) handle(rt edge.Route, w http.ResponseWriter, r *http.Request) (any, error) {
@@ -244,7 +257,8 @@ func (s *Server) handle(rt edge.Route, w http.ResponseWriter, r *http.Request) (
 
 // isWrite reports whether a request may change something. Some reads have a body, and therefore use a method other than GET.
 func isWrite(rt edge.Route, r *http.Request) bool {
-	return r.Method != http.MethodGet && rt.Path != dns.QueryPath && rt.Path != dns.ExplainPath && rt.Path != lacksPath
+	w, _ := rt.WriteOf(r.Method, r.URL.Path)
+	return r.Method != http.MethodGet && !w.ReadOnly
 }
 
 // writeAllowed reports whether a client address may make write requests. Unix socket clients

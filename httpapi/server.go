@@ -110,6 +110,7 @@ type Server struct {
 	closing    context.Context
 	cancel     context.CancelFunc
 	refusalLog logx.Throttle
+	warningLog *connlimit.Rate
 	lingering  lingeringConns
 	newConns   newConns
 	conns      connTracker
@@ -134,7 +135,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{deps: deps, log: deps.Log}
+	s := &Server{deps: deps, log: deps.Log, warningLog: connlimit.NewRate(warningRate, warningBurst)}
 	s.Base = &edge.Base{
 		Caller: deps.Caller, Guard: deps.Guard, ReviewTokens: deps.ReviewTokens, Settings: func() edge.Settings { return s.config().Settings },
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 )
 
 // tenancies are the parameters and headers that select a namespace, partition, peer or
@@ -29,15 +30,13 @@ func refuseTenancy(r *http.Request) error {
 	}
 	for _, t := range tenancies {
 		for _, value := range query[t.parameter] {
-			if !isDefault(value) {
+			if !fields.IsDefault(value) {
 				return edge.BadRequest(`Invalid query parameter: "` + t.parameter + `" - ` + t.why)
 			}
 		}
-		if t.header != "" && !isDefault(r.Header.Get(t.header)) {
+		if t.header != "" && !fields.IsDefault(r.Header.Get(t.header)) {
 			return edge.BadRequest(`Invalid header: "` + t.header + `" - ` + t.why)
 		}
 	}
 	return nil
 }
-
-func isDefault(tenancy string) bool { return tenancy == "" || strings.EqualFold(tenancy, "default") }

@@ -8,6 +8,8 @@ import (
 	"consul.internal/rpc"
 )
 
+type blockBody struct{ Description string }
+
 // block blocks or unblocks a token.
 func (a handlers) block(w http.ResponseWriter, r *http.Request) (any, error) {
 	accessor, err := edge.Item(r, "Missing token AccessorID")
@@ -22,7 +24,7 @@ func (a handlers) block(w http.ResponseWriter, r *http.Request) (any, error) {
 		return true, nil
 	}
 	if r.ContentLength != 0 {
-		var body struct{ Description string }
+		var body blockBody
 		if err := decode(r, "Block", &body); err != nil {
 			return nil, err
 		}

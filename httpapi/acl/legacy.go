@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/shape"
 	"consul.internal/rpc"
@@ -46,13 +47,13 @@ type legacyID struct{ ID string }
 func legacyRoutes(h handlers) []edge.Route {
 	a := legacyHandlers{h}
 	return []edge.Route{
-		edge.Put("/v1/acl/create", a.create),
-		edge.Put("/v1/acl/update", a.update),
-		edge.Put("/v1/acl/clone/", a.clone),
-		edge.Put("/v1/acl/destroy/", a.destroy),
+		edge.Put("/v1/acl/create", a.create).Takes(edge.Consuls[legacyToken](fields.Refuse)),
+		edge.Put("/v1/acl/update", a.update).Takes(edge.Consuls[legacyToken](fields.Refuse)),
+		edge.Put("/v1/acl/clone/", a.clone).Takes(edge.Bare()),
+		edge.Put("/v1/acl/destroy/", a.destroy).Takes(edge.Bare()),
 		edge.Get("/v1/acl/info/", a.info),
 		edge.Get("/v1/acl/list", a.list),
-		edge.On("/v1/acl/rules/translate", a.translate, http.MethodPost).WithOpaqueBody(),
+		edge.On("/v1/acl/rules/translate", a.translate, http.MethodPost).WithOpaqueBody().Takes(edge.Write{}),
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/internal/shape"
 	"consul.internal/rpc"
 )
@@ -148,19 +149,22 @@ func (a logins) binding(w http.ResponseWriter, r *http.Request) (any, error) {
 	return a.setBinding(r, in)
 }
 
+type loginBody struct {
+	AuthMethod  string
+	BearerToken string
+	Meta        map[string]string
+	fields.Tenancy
+}
+
 // login exchanges a bearer token for a new ACL token. It ignores any ACL token on the request,
 // which a browser or the agent may have added.
 func (a logins) login(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var in struct {
-		AuthMethod  string
-		BearerToken string
-		Meta        map[string]string
-	}
+	var in loginBody
 	if err := decode(r, "Login", &in); err != nil {
 		return nil, err
 	}
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.ACLLogin, &rpc.ACLLoginRequest{
-		Target:     rpc.Target{Datacenter: r.URL.Query().Get("dc")},
+		Target:     rpc.Target{Datacenter: edge.Target(r).Datacenter},
 		AuthMethod: in.AuthMethod, BearerToken: in.BearerToken, Meta: in.Meta,
 	})
 	if err != nil {

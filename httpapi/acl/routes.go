@@ -4,7 +4,9 @@ import (
 	"errors"
 	"net/http"
 
+	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
@@ -13,34 +15,38 @@ import (
 func Routes(b *edge.Base) []edge.Route {
 	a := handlers{b}
 	l := logins{a}
+	token, clone := edge.Consuls[tokenFields](fields.Refuse), edge.Consuls[cloneFields](fields.Warn).Below("/clone")
+	policy, role := edge.Consuls[policyFields](fields.Refuse), edge.Consuls[roleFields](fields.Refuse)
+	method, binding := edge.Consuls[methodFields](fields.Refuse), edge.Consuls[bindingFields](fields.Refuse)
 	all := []edge.Route{
-		edge.Put("/v1/acl/bootstrap", a.bootstrap),
+		edge.Put("/v1/acl/bootstrap", a.bootstrap).Takes(edge.Consuls[bootstrapBody](fields.Warn)),
 		edge.Get("/v1/acl/tokens", a.tokens),
-		edge.Put("/v1/acl/token", a.createToken),
+		edge.Put("/v1/acl/token", a.createToken).Takes(token),
 		edge.Get("/v1/acl/token/self", a.self),
-		edge.On("/v1/acl/token/", a.token, http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/acl/token/", a.token, http.MethodGet, http.MethodPut, http.MethodDelete).TakesObject(clone, token),
 		edge.Get("/v1/acl/blocks", a.blocks),
-		edge.On("/v1/acl/block/", a.block, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/acl/block/", a.block, http.MethodPut, http.MethodDelete).
+			Takes(edge.OwnBare().For(http.MethodDelete), edge.Own[blockBody](fields.RefuseZero)),
 		edge.Get("/v1/acl/policies", a.policies),
-		edge.Put("/v1/acl/policy", a.createPolicy),
+		edge.Put("/v1/acl/policy", a.createPolicy).Takes(policy),
 		edge.Get("/v1/acl/policy/name/", a.policyByName),
-		edge.On("/v1/acl/policy/", a.policy, http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/acl/policy/", a.policy, http.MethodGet, http.MethodPut, http.MethodDelete).TakesObject(policy),
 		edge.Get("/v1/acl/roles", a.roles),
-		edge.Put("/v1/acl/role", a.createRole),
+		edge.Put("/v1/acl/role", a.createRole).Takes(role),
 		edge.Get("/v1/acl/role/name/", a.roleByName),
-		edge.On("/v1/acl/role/", a.role, http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/acl/role/", a.role, http.MethodGet, http.MethodPut, http.MethodDelete).TakesObject(role),
 		edge.Get("/v1/acl/templated-policies", a.templates),
 		edge.Get("/v1/acl/templated-policy/name/", a.template),
-		edge.On("/v1/acl/templated-policy/preview/", a.preview, http.MethodPost),
+		edge.On("/v1/acl/templated-policy/preview/", a.preview, http.MethodPost).Takes(edge.Consuls[acl.TemplateVariables](fields.Warn)),
 		edge.Get("/v1/acl/replication", a.replication),
-		edge.Put("/v1/acl/auth-method", l.createMethod),
+		edge.Put("/v1/acl/auth-method", l.createMethod).Takes(method),
 		edge.Get("/v1/acl/auth-methods", l.methods),
-		edge.On("/v1/acl/auth-method/", l.method, http.MethodGet, http.MethodPut, http.MethodDelete),
-		edge.Put("/v1/acl/binding-rule", l.createBinding),
+		edge.On("/v1/acl/auth-method/", l.method, http.MethodGet, http.MethodPut, http.MethodDelete).TakesObject(method),
+		edge.Put("/v1/acl/binding-rule", l.createBinding).Takes(binding),
 		edge.Get("/v1/acl/binding-rules", l.bindings),
-		edge.On("/v1/acl/binding-rule/", l.binding, http.MethodGet, http.MethodPut, http.MethodDelete),
-		edge.On("/v1/acl/login", l.login, http.MethodPost),
-		edge.On("/v1/acl/logout", l.logout, http.MethodPost),
+		edge.On("/v1/acl/binding-rule/", l.binding, http.MethodGet, http.MethodPut, http.MethodDelete).TakesObject(binding),
+		edge.On("/v1/acl/login", l.login, http.MethodPost).Takes(edge.Consuls[loginBody](fields.Warn)),
+		edge.On("/v1/acl/logout", l.logout, http.MethodPost).Takes(edge.Bare()),
 	}
 	all = append(all, legacyRoutes(a)...)
 	for i := range all {

@@ -12,6 +12,8 @@ import (
 	"consul.internal/rpc"
 )
 
+type bootstrapBody struct{ BootstrapSecret string }
+
 // bootstrapReply is the response to an ACL bootstrap. ID repeats the token's secret for clients
 // that predate Consul 1.4.
 type bootstrapReply struct {
@@ -47,7 +49,7 @@ func (a handlers) bootstrap(_ http.ResponseWriter, r *http.Request) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	var in struct{ BootstrapSecret string }
+	var in bootstrapBody
 	if len(body) > 0 {
 		if err := json.Unmarshal(body, &in); err != nil {
 			return nil, edge.BadRequest("Request decode failed: " + err.Error())
@@ -96,9 +98,6 @@ func (s *ttl) UnmarshalJSON(b []byte) error {
 	case float64:
 		*s = ttl(v)
 	case string:
-		if v == "" {
-			return nil
-		}
 		d, err := time.ParseDuration(v)
 		if err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/federation"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/ca"
 	"consul.internal/rpc"
@@ -33,7 +34,7 @@ func Routes(b *edge.Base, deps Deps, operatorRead func(edge.Handler) edge.Handle
 	return []edge.Route{
 		edge.Get("/v1/agent/connect/ca/leaf/", h.leaf),
 		edge.Get("/v1/agent/connect/ca/roots", h.agentRoots),
-		edge.GetPut("/v1/connect/ca/configuration", h.configuration),
+		edge.GetPut("/v1/connect/ca/configuration", h.configuration).Takes(edge.Consuls[configurationFields](fields.Decoded)),
 		edge.Get("/v1/connect/ca/roots", h.roots),
 		edge.Get("/v1/internal/connect/ca/status", operatorRead(h.status)),
 	}
@@ -79,6 +80,11 @@ func (h handlers) configuration(_ http.ResponseWriter, r *http.Request) (any, er
 		return nil, edge.Remote(err)
 	}
 	return out.Config, nil
+}
+
+// configurationFields describes the provider's settings. As in Consul, unknown ones are stored.
+type configurationFields struct {
+	Config ca.Settings `unknown:"warn" keys:"snake"`
 }
 
 func (h handlers) configure(r *http.Request) error {

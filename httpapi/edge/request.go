@@ -1,6 +1,8 @@
 package edge
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -71,9 +73,9 @@ func ClientAddr(r *http.Request) netip.Addr {
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// Target returns the datacenter and the token of a request.
+// Target returns the datacenter and the token of a request. As in Consul, ?datacenter means ?dc, and takes precedence.
 func Target(r *http.Request) rpc.Target {
-	return rpc.Target{Datacenter: Parameter(r, "dc"), Token: Token(r)}
+	return rpc.Target{Datacenter: cmp.Or(Parameter(r, "datacenter"), Parameter(r, "dc")), Token: Token(r)}
 }
 
 // ReadOptions parses the query parameters common to all read endpoints.
@@ -227,11 +229,18 @@ func Restores(r *http.Request) bool {
 	return set
 }
 
+// Buffered is a request body in memory, which Body returns without copying.
+type Buffered struct{ *bytes.Buffer }
+
+func BufferedBody(body []byte) Buffered { return Buffered{bytes.NewBuffer(body)} }
+
+func (Buffered) Close() error { return nil }
+
 // Body returns the body of a request, or nil if it is empty. The server has already
 // limited its size.
 func Body(r *http.Request) ([]byte, error) {
-	if b, ok := r.Body.(interface{ Bytes() []byte }); ok {
-		return b.Bytes(), nil // the body is already in memory (httpapi.bufferedBody), so avoid a copy
+	if b, ok := r.Body.(Buffered); ok {
+		return b.Bytes(), nil
 	}
 	if r.Body == nil || r.Body == http.NoBody {
 		return nil, nil

@@ -14,6 +14,8 @@ type Route struct {
 	Handle  Handler
 	// Opaque is set if request bodies are not JSON. All other bodies are limited by shape.JSON.
 	Opaque bool
+	// Writes must declare every method but GET; see Takes.
+	Writes []Write
 }
 
 func (rt Route) WithOpaqueBody() Route {

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )
@@ -18,13 +19,29 @@ func Routes(b *edge.Base, status func() trust.Status, confirm func(code string, 
 	h := handlers{b, status, confirm}
 	return []edge.Route{
 		edge.Get("/v1/agent/enrolment", h.self),
-		edge.Put("/v1/agent/enrolment/confirm", h.confirmCode),
-		edge.Put("/v1/enrolment/invite", h.invite),
-		edge.Put("/v1/enrolment/cancel/", h.cancel),
-		edge.Put("/v1/enrolment/revoke", h.revoke),
-		edge.Put("/v1/enrolment/replace-root", h.replaceRoot),
+		edge.Put("/v1/agent/enrolment/confirm", h.confirmCode).Takes(edge.Own[confirmation](fields.RefuseZero)),
+		edge.Put("/v1/enrolment/invite", h.invite).Takes(edge.Own[invitation](fields.RefuseZero)),
+		edge.Put("/v1/enrolment/cancel/", h.cancel).Takes(edge.OwnBare()),
+		edge.Put("/v1/enrolment/revoke", h.revoke).Takes(edge.Own[revocation](fields.RefuseZero)),
+		edge.Put("/v1/enrolment/replace-root", h.replaceRoot).Takes(edge.Own[replacement](fields.RefuseZero)),
 	}
 }
+
+// The bodies of the writes.
+type (
+	confirmation struct {
+		Code    string
+		Discard bool
+	}
+	invitation struct {
+		Role                trust.Role
+		Site, Node, TTL     string
+		Services, Addresses []string
+		Uses                int
+	}
+	revocation  struct{ Node, Site string }
+	replacement struct{ Tokens bool }
+)
 
 type handlers struct {
 	*edge.Base
@@ -54,10 +71,7 @@ func (h handlers) self(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 // confirmCode acts at this agent alone, because each server keeps the claims that it has received.
 func (h handlers) confirmCode(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var body struct {
-		Code    string
-		Discard bool
-	}
+	var body confirmation
 	if err := edge.Decode(r, &body); err != nil {
 		return nil, err
 	}
@@ -75,12 +89,7 @@ func (h handlers) confirmCode(_ http.ResponseWriter, r *http.Request) (any, erro
 }
 
 func (h handlers) invite(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var body struct {
-		Role                trust.Role
-		Site, Node, TTL     string
-		Services, Addresses []string
-		Uses                int
-	}
+	var body invitation
 	if err := edge.Decode(r, &body); err != nil {
 		return nil, err
 	}
@@ -104,7 +113,7 @@ func (h handlers) cancel(_ http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 func (h handlers) revoke(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var body struct{ Node, Site string }
+	var body revocation
 	if err := edge.Decode(r, &body); err != nil {
 		return nil, err
 	}
@@ -112,7 +121,7 @@ func (h handlers) revoke(_ http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 func (h handlers) replaceRoot(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var body struct{ Tokens bool }
+	var body replacement
 	if r.ContentLength != 0 {
 		if err := edge.Decode(r, &body); err != nil {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
@@ -69,10 +70,16 @@ func (a handlers) explain(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return a.decideNames(r, source, destination)
 }
 
+type authorization struct {
+	Target, ClientCertURI string
+	ClientCertSerial      fields.Ignored
+	fields.Tenancy
+}
+
 // authorize tells an application whether to accept a connection. The application must already
 // have verified the client's certificate.
 func (a handlers) authorize(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var in struct{ Target, ClientCertURI string }
+	var in authorization
 	if err := edge.Decode(r, &in); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-uuid"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
 )
@@ -17,16 +18,25 @@ import (
 // that the intentions deny, and calls onTrial for each of them.
 func Routes(b *edge.Base, onTrial func(source, destination string, d intention.Decision)) []edge.Route {
 	a := handlers{b, onTrial}
+	object := edge.Consuls[intentionFields](fields.Refuse)
 	return []edge.Route{
-		edge.On("/v1/agent/connect/authorize", a.authorize, http.MethodPost),
-		edge.On("/v1/connect/intentions", a.all, http.MethodGet, http.MethodPost),
-		edge.On("/v1/connect/intentions/", a.byID, http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/agent/connect/authorize", a.authorize, http.MethodPost).Takes(edge.Consuls[authorization](fields.Warn)),
+		edge.On("/v1/connect/intentions", a.all, http.MethodGet, http.MethodPost).Takes(object),
+		edge.On("/v1/connect/intentions/", a.byID, http.MethodGet, http.MethodPut, http.MethodDelete).TakesObject(object),
 		edge.Get("/v1/connect/intentions/check", a.check),
-		edge.On("/v1/connect/intentions/exact", a.exact, http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/connect/intentions/exact", a.exact, http.MethodGet, http.MethodPut, http.MethodDelete).TakesObject(object),
 		edge.Get("/v1/connect/intentions/match", a.match),
 		edge.Get("/v1/internal/intentions/explain/", a.explain),
-		edge.On("/v1/internal/intentions/trial/", a.trial, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/internal/intentions/trial/", a.trial, http.MethodPut, http.MethodDelete).
+			Takes(edge.OwnBare().For(http.MethodDelete), edge.Own[trialBody](fields.RefuseZero)),
 	}
+}
+
+// intentionFields describes an intention with all that clients send.
+type intentionFields struct {
+	intention.Intention
+	DestinationPartition     fields.Default
+	DefaultAddr, DefaultPort fields.Ignored
 }
 
 type handlers struct {
@@ -145,6 +155,9 @@ func (a handlers) exact(_ http.ResponseWriter, r *http.Request) (any, error) {
 		if (i.SourcePeer != "" && i.SourcePeer != peer) || i.SourceSamenessGroup != "" {
 			// ignoring these fields would apply the intention to the local service
 			return nil, invalid("SourcePeer and SourceSamenessGroup cannot be set here: write a service-intentions config entry")
+		}
+		if err := i.CheckTenants(); err != nil {
+			return nil, err
 		}
 		op = intention.Put
 	}

@@ -10,6 +10,8 @@ import (
 	"consul.internal/model/intention"
 )
 
+type trialBody struct{ For string }
+
 // trial starts (PUT) or ends (DELETE) a trial period for the destination service in the path. During a trial, denied connections
 // are logged but let through. The body of a PUT gives the duration.
 func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -20,7 +22,7 @@ func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
 	i := intention.Intention{DestinationName: name}
 	var trial intention.Trial
 	if r.Method == http.MethodPut {
-		var in struct{ For string }
+		var in trialBody
 		if err := edge.Decode(r, &in); err != nil {
 			return nil, err
 		}

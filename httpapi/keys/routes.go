@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
@@ -21,16 +22,16 @@ type Events interface {
 func Routes(b *edge.Base, events Events) []edge.Route {
 	keys, txns, sessions, evs := keyAPI{b, new(edge.ResponseCache[kv.Entry])}, txnAPI{b}, sessionAPI{b}, eventAPI{b, events}
 	return []edge.Route{
-		edge.Put("/v1/event/fire/", evs.fire).WithOpaqueBody(),
+		edge.Put("/v1/event/fire/", evs.fire).WithOpaqueBody().Takes(edge.Write{}),
 		edge.Get("/v1/event/list", evs.list),
-		edge.On("/v1/kv/", keys.serve, http.MethodGet, http.MethodPut, http.MethodDelete).WithOpaqueBody(),
-		edge.Put("/v1/session/create", sessions.create),
-		edge.Put("/v1/session/destroy/", sessions.destroy),
+		edge.On("/v1/kv/", keys.serve, http.MethodGet, http.MethodPut, http.MethodDelete).WithOpaqueBody().Takes(edge.Write{}),
+		edge.Put("/v1/session/create", sessions.create).Takes(edge.Consuls[sessionFields](fields.Warn)),
+		edge.Put("/v1/session/destroy/", sessions.destroy).Takes(edge.Bare()),
 		edge.Get("/v1/session/info/", sessions.info),
 		edge.Get("/v1/session/list", sessions.list),
 		edge.Get("/v1/session/node/", sessions.node),
-		edge.Put("/v1/session/renew/", sessions.renew),
-		edge.Put("/v1/txn", txns.serve),
+		edge.Put("/v1/session/renew/", sessions.renew).Takes(edge.Bare()),
+		edge.Put("/v1/txn", txns.serve).Takes(edge.Consuls[[]txnFields](fields.Refuse)),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
@@ -76,6 +77,17 @@ type sessionBody struct {
 	Checks        checkList // legacy alias for NodeChecks
 	NodeChecks    checkList
 	ServiceChecks []kv.ServiceCheck
+}
+
+// sessionFields describes a session with all that clients send.
+type sessionFields struct {
+	sessionBody
+	fields.Tenancy
+	ServiceChecks []struct {
+		kv.ServiceCheck
+		Namespace fields.Default
+	}
+	ID, CreateIndex, ModifyIndex fields.Ignored
 }
 
 // nodeChecks returns the IDs of the node's checks that the session depends on.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -35,6 +36,28 @@ type txnOp struct {
 	Node    *kv.NodeOp
 	Service *serviceOp
 	Check   *kv.CheckOp
+}
+
+// txnFields describes an operation with all that clients send.
+type txnFields struct {
+	KV struct {
+		kv.KeyOp
+		fields.Tenancy
+		LockIndex, CreateIndex fields.Ignored // of a key that was read
+		ModifyIndex            fields.Unused  // of such a key too, but its sender may mean Index
+	}
+	Node struct {
+		kv.NodeOp
+		Node edge.NodeFields
+	}
+	Service struct {
+		serviceOp
+		Service edge.ServiceFields
+	}
+	Check struct {
+		kv.CheckOp
+		Check edge.CheckFields
+	}
 }
 
 // txnAnswer is the response body of a transaction.

@@ -14,7 +14,7 @@ func Profiles(guarded func(edge.Handler) edge.Handler) []edge.Route {
 		return edge.On(path, guarded(func(w http.ResponseWriter, r *http.Request) (any, error) {
 			serve(w, r)
 			return edge.SentResponse{}, nil
-		}), http.MethodGet, http.MethodPost)
+		}), http.MethodGet, http.MethodPost).Takes(edge.Write{})
 	}
 	return []edge.Route{
 		on("/debug/pprof/", pprof.Index),

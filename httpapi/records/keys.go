@@ -44,6 +44,9 @@ func (h handlers) key(w http.ResponseWriter, r *http.Request) (any, error) {
 		if method = rpc.TSIGCreate; in.Key.Name != "" && in.Key.Name != name {
 			return nil, edge.BadRequest("leave Name out of the body: the path has the name")
 		}
+		if err := in.Key.CheckGivenNames(); err != nil {
+			return nil, err
+		}
 	}
 	in.Key.Name = name
 	out, err := rpc.Call(r.Context(), h.Caller, method, in)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
@@ -31,12 +32,17 @@ type handlers struct {
 func Routes(b *edge.Base, own Own) []edge.Route {
 	h := handlers{b, own, make(chan struct{}, 2)}
 	closest := func(w http.ResponseWriter, r *http.Request) (any, error) { return h.records(w, r, "") }
+	batch := edge.Own[dnszone.Batch](fields.RefuseAll, "cas", "create", "upload", "part", "more", "dry-run", "restore", "serial")
 	return []edge.Route{
 		edge.Get("/v1/dns/keys", h.explained(h.keys)),
-		edge.On("/v1/dns/keys/", h.explained(h.key), http.MethodPut, http.MethodDelete),
-		edge.GetPut("/v1/dns/records", h.explained(closest)),
+		edge.On("/v1/dns/keys/", h.explained(h.key), http.MethodPut, http.MethodDelete).
+			Takes(edge.OwnBare().For(http.MethodDelete), edge.Own[dnszone.TSIGKey](fields.RefuseAll)),
+		edge.GetPut("/v1/dns/records", h.explained(closest)).Takes(batch),
 		edge.Get("/v1/dns/zones", h.explained(h.list)),
-		edge.On("/v1/dns/zones/", h.explained(h.zone), http.MethodGet, http.MethodPut, http.MethodDelete),
+		edge.On("/v1/dns/zones/", h.explained(h.zone), http.MethodGet, http.MethodPut, http.MethodDelete).Takes(
+			edge.OwnBare("cas").For(http.MethodDelete), batch.Below("/records"), edge.OwnBare("id", "force").Below("/accept"),
+			edge.OwnBare("force").Below("/detach"), edge.Own[dnszone.Configuration](fields.RefuseAll, "cas"),
+		),
 	}
 }
 

@@ -27,11 +27,9 @@ const (
 	maxUploadID = 64
 )
 
-// decode decodes a body with a single JSON document into v. given is false if the body is empty. Unknown fields are rejected,
-// because ignoring a misspelled field could delete more than intended.
+// decode decodes a body with a single JSON document into v. given is false if the body is empty.
 func decode(r *http.Request, v any) (given bool, err error) {
 	dec := json.NewDecoder(r.Body)
-	dec.DisallowUnknownFields()
 	if err = dec.Decode(v); err == io.EOF {
 		return false, nil
 	}
@@ -91,7 +89,8 @@ func (h handlers) write(w http.ResponseWriter, r *http.Request, zone string) (an
 	in.Changes = make([]dnszone.Change, len(body.Changes))
 	for i, step := range body.Changes {
 		var err error
-		if in.Changes[i], err = step.Change(); err != nil {
+		in.Changes[i], err = step.Change()
+		if err = cmp.Or(err, step.CheckGivenData()); err != nil {
 			return nil, fmt.Errorf("%w (change %d)", err, i+1)
 		}
 		if step.Type == dnszone.ALIAS && step.TTL != nil && warnings == nil {

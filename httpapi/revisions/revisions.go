@@ -19,7 +19,8 @@ func Routes(b *edge.Base, own records.Own) []edge.Route {
 	h := handlers{b, own}
 	return []edge.Route{
 		edge.Get("/v1/history", h.list), edge.Get("/v1/history/", h.get),
-		edge.Put("/v1/undo/", h.undo), edge.Put("/v1/undo/zone/", h.undoRecords),
+		edge.Put("/v1/undo/", h.undo).Takes(edge.OwnBare("dry-run")),
+		edge.Put("/v1/undo/zone/", h.undoRecords).Takes(edge.OwnBare("dry-run", "since", "until", "token-id", "tsig-key")),
 	}
 }
 

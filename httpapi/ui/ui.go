@@ -62,7 +62,7 @@ func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 	if err := a.readTemplates(); err != nil {
 		return nil, err
 	}
-	return []edge.Route{edge.On(a.path, a.serve, http.MethodGet, http.MethodPost).WithOpaqueBody()}, nil
+	return []edge.Route{edge.On(a.path, a.serve, http.MethodGet, http.MethodPost).WithOpaqueBody().Takes(edge.Write{})}, nil
 }
 
 // serve handles all requests under the UI's path prefix.

@@ -44,9 +44,17 @@ func printable(r rune) rune {
 	return '?'
 }
 
-// AddTo adds the warnings to the headers of a response.
+// Full reports whether further warnings would be dropped.
+func (l List) Full() bool { return len(l) > maxWarnings }
+
+// AddTo adds the warnings to the headers of a response, whose earlier warnings count towards the limit.
 func (l List) AddTo(h http.Header) {
+	all := From(h)
+	earlier := len(all)
 	for _, w := range l {
+		all.Addf("%s", w)
+	}
+	for _, w := range all[earlier:] {
 		h.Add(Header, string(w))
 	}
 }

@@ -129,6 +129,15 @@ func (r *Record) Set() (*Set, error) {
 	return s, nil
 }
 
+// CheckGivenData refuses a deletion from JSON whose empty list of data would mean all records of the type.
+func (s *Step) CheckGivenData() error {
+	if s.Verb == VerbDelete && s.Data != nil && len(s.Data) == 0 {
+		return fault.Newf(fault.Invalid,
+			"%.100q: Data is empty, which would delete all records of the type: list the data, or leave the field out", s.Name)
+	}
+	return nil
+}
+
 // Change parses the step.
 func (s *Step) Change() (Change, error) {
 	set, err := s.Set()

@@ -132,6 +132,19 @@ func (k *TSIGKey) SameSecret(o *TSIGKey) bool {
 	return o != nil && k.Algorithm == o.Algorithm && subtle.ConstantTimeCompare([]byte(k.Secret), []byte(o.Secret)) == 1
 }
 
+// namesDefault reports whether the key gets all names of its zones, because it has none.
+func (k *TSIGKey) namesDefault() bool {
+	return k.Zone != "" && len(k.Names) == 0 && (!k.Transfer || len(k.Types) > 0)
+}
+
+// CheckGivenNames refuses a key from JSON whose empty list of names would mean all names.
+func (k *TSIGKey) CheckGivenNames() error {
+	if k.Names != nil && k.namesDefault() {
+		return fault.Newf(fault.Invalid, "Names is empty, so the key could update the whole DNS zone: list the names, or leave the field out")
+	}
+	return nil
+}
+
 // Normalized validates a user's key and returns its canonical form. The secret may be missing. Empty Names default to all names in
 // the key's zones. A transfer-only key keeps its empty Names.
 func (k TSIGKey) Normalized() (*TSIGKey, error) {
@@ -157,7 +170,7 @@ func (k TSIGKey) Normalized() (*TSIGKey, error) {
 	if max(len(k.Names), len(k.Types)) > MaxKeyRules {
 		return bad("the limit on the names of a key, and on its types, is %d", MaxKeyRules)
 	}
-	if k.Names = slices.Clone(k.Names); len(k.Names) == 0 && (!k.Transfer || len(k.Types) > 0) {
+	if k.Names = slices.Clone(k.Names); k.namesDefault() {
 		for _, zone := range zones {
 			k.Names = append(k.Names, zone, "*."+zone)
 		}

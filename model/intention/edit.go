@@ -121,12 +121,20 @@ func checkPut(e *configentry.Entry, at int, i *Intention) error {
 	return nil
 }
 
-// checkByID validates a write made through the legacy, ID-based endpoints.
-func checkByID(e *configentry.Entry, at int, op Op, i *Intention) error {
+// CheckTenants refuses a namespace or partition other than the default.
+func (i *Intention) CheckTenants() error {
 	for _, tenant := range []string{i.SourceNS, i.DestinationNS, i.SourcePartition} {
 		if cmp.Or(tenant, Namespace) != Namespace && tenant != Wildcard {
 			return fault.Newf(fault.Invalid, "Invalid namespace or partition %q: the only one is %q", tenant, Namespace)
 		}
+	}
+	return nil
+}
+
+// checkByID validates a write made through the legacy, ID-based endpoints.
+func checkByID(e *configentry.Entry, at int, op Op, i *Intention) error {
+	if err := i.CheckTenants(); err != nil {
+		return err
 	}
 	switch {
 	case op == UpdateByID && at < 0:
