@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -65,20 +67,30 @@ type drainBody struct {
 	DryRun bool // same as ?dry-run, because the official client cannot add a query parameter to a write
 }
 
-type drainFields struct {
-	drainBody
-	Service string `empty:"which would drain all services: name one, or leave the field out"`
-}
-
 // decode reads and validates the body.
-func (b *drainBody) decode(r *http.Request) (err error) {
-	if err := edge.Decode(r, b); err != nil {
-		return err
+func (b *drainBody) decode(r *http.Request) error {
+	body, err := edge.Body(r)
+	if err == nil {
+		err = json.NewDecoder(bytes.NewReader(body)).Decode(b)
+	}
+	if err != nil {
+		return edge.DecodeFailed(err)
+	}
+	if hasEmptyService(body) {
+		return fault.Newf(fault.Invalid, "invalid drain: Service is empty, which would drain all services: name one, or leave the field out")
 	}
 	if b.DrainOrder.For, err = time.ParseDuration(cmp.Or(b.For, "0")); err != nil {
 		return fault.Newf(fault.Invalid, "invalid drain: For has the invalid value %.40q: use a duration such as 2h or 90m", b.For)
 	}
 	return b.Validate()
+}
+
+// hasEmptyService reports whether the body of a drain has "Service": "", as an unset variable would give. The commands of releases 0.4.0
+// and 0.5.0 send that for all services, and refuse an empty flag themselves. They are known by sending every other field too.
+func hasEmptyService(body []byte) bool {
+	var given struct{ Zone, NodeMeta, WholeDatacenter, Service, Reason json.RawMessage }
+	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&given) // the caller has decoded it before
+	return string(given.Service) == `""` && (given.Zone == nil || given.NodeMeta == nil || given.WholeDatacenter == nil || given.Reason == nil)
 }
 
 // drainable returns an error if the datacenter is unknown or has no leader that answers.

@@ -78,7 +78,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/coordinate/node/", coo.node),
 		edge.Get("/v1/coordinate/nodes", coo.nodes),
 		edge.Put("/v1/coordinate/update", coo.update).Takes(edge.Consuls[coordinateBody](fields.Warn)),
-		edge.Put("/v1/drain", opr.drain).Takes(edge.Own[drainFields](fields.RefuseAll, "dry-run")),
+		edge.Put("/v1/drain", opr.drain).Takes(edge.Own[drainBody](fields.RefuseAll, "dry-run")),
 		edge.On("/v1/drain/", opr.cancelDrain, http.MethodDelete).Takes(edge.OwnBare()),
 		edge.Get("/v1/drains", opr.drains),
 		edge.Get("/v1/health/checks/", hlt.checks),

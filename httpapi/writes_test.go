@@ -133,13 +133,11 @@ func TestSlipsInWrites(t *testing.T) {
 		{"PUT /v1/txn", `[{"KV":{"Verb":"delete-tree","Key":"a/","Partition":"p"}}]`, "refused"},
 		{"PUT /v1/session/create", `{"ServiceChecks":[{"ID":"a","Namespace":"team"}]}`, "refused"},
 		{"PUT /v1/acl/token", `{"TTL":"5m"}`, `the nearest known field is "ExpirationTTL"`},
-		{"PUT /v1/acl/token", `{"ExpirationTTL":""}`, "never expire"},
 		{"PUT /v1/acl/token/id/clone", `{"ExpirationTTL":"1h"}`, "warning"},
 		{"POST /v1/query", `{"Service":{"Service":"a","Peer":"east"}}`, "refused"},
 		{"POST /v1/query", `{"Service":{"Service":"a"},"OnlyPassing":true}`, `"Service.OnlyPassing", on another level`},
 		{"POST /v1/query", `{"Service":{"Service":"a","Tag":"b"}}`, "refused"},
 		{"POST /v1/query", `{"Service":{"Service":"a"},"Description":"b"}`, "warning"},
-		{"PUT /v1/drain", `{"Zone":"a","Service":""}`, "would drain all services"},
 		{"PUT /v1/drain", `{"Zone":"a","Other":null}`, "refused"},
 		{"PUT /v1/drain?dry_run", ``, `the nearest known parameter is "dry-run"`},
 		{"PUT /v1/enrolment/replace-root", `{"Other":false}`, "refused"},
@@ -159,7 +157,7 @@ func TestSlipsInWrites(t *testing.T) {
 // TestWritesReachWhatTheyName checks the parts of a request that select its object, or would select too much.
 func TestWritesReachWhatTheyName(t *testing.T) {
 	caller := &fakeCaller{}
-	s := newTestServer(t, caller, nil)
+	s := newTestServer(t, caller, func(c *Config) { c.ACLs = true })
 	for _, tt := range [][4]string{ // the last item is a part of the call to the server, or "" if there must be none
 		{"DELETE", "/v1/kv/a?recurse&datacenter=ams", "", `"Datacenter":"ams"`},
 		{"GET", "/v1/kv/a?dc=fra&datacenter=ams", "", `"Datacenter":"ams"`},
@@ -169,6 +167,12 @@ func TestWritesReachWhatTheyName(t *testing.T) {
 		{"PUT", "/v1/catalog/register", `{"Service":{"Proxy":{"destination_service_name":"db"}}}`, `"DestinationServiceName":"db"`},
 		{"PUT", "/v1/txn", `[{"Service":{"Verb":"set","Service":{"Proxy":{"local_service_port":80}}}}]`, `"LocalServicePort":80`},
 		{"PUT", "/v1/connect/intentions/exact?source=a&destination=b", `{"Action":"allow","SourceNS":"team"}`, ""},
+		{"PUT", "/v1/acl/token", `{"ExpirationTTL":""}`, ""},
+		{"PUT", "/v1/acl/token", `{"ExpirationTTL":null,"Description":"ci"}`, `"ci"`},
+		{"PUT", "/v1/drain", `{"WholeDatacenter":true,"Service":"","Reason":"","For":"1h"}`, ""},
+		{"PUT", "/v1/drain", `{"WholeDatacenter":true,"Service":null,"For":"1h"}`, "Datacenter"},
+		// This is what the commands of 0.4.0 and 0.5.0 send.
+		{"PUT", "/v1/drain", `{"Zone":"a","NodeMeta":null,"WholeDatacenter":false,"Service":"","Reason":"","For":"1h0m0s"}`, "Datacenter"},
 		{"PUT", "/v1/dns/records", `{"Changes":[{"Verb":"delete","Name":"a.example","Type":"A","Data":[]}]}`, ""},
 		{"PUT", "/v1/dns/records", `{"Changes":[{"Verb":"delete","Name":"a.example","Type":"A","Data":null}]}`, "a.example"},
 		{"PUT", "/v1/dns/keys/k", `{"Zone":"example","Names":[]}`, ""},

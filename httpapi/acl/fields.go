@@ -21,8 +21,7 @@ type tokenFields struct {
 	grantFields // first, so that its fields hide those of the token
 	tokenBody
 	tokenReplyFields
-	Roles         []acl.Link `unknown:"warn"`
-	ExpirationTTL ttl        `empty:"so the token would never expire: give a duration such as 8h, or leave the field out"`
+	Roles []acl.Link `unknown:"warn"`
 }
 
 // tokenReplyFields has what a token that was read from Consul, or with ?expanded, has beyond acl.Token.

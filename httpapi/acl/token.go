@@ -2,6 +2,7 @@ package acl
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -98,6 +99,9 @@ func (s *ttl) UnmarshalJSON(b []byte) error {
 	case float64:
 		*s = ttl(v)
 	case string:
+		if v == "" {
+			return errors.New("ExpirationTTL is empty, so the token would never expire: give a duration such as 8h, or leave the field out")
+		}
 		d, err := time.ParseDuration(v)
 		if err != nil {
 			return err

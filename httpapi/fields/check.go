@@ -99,8 +99,6 @@ func (c *checker) member(p *Place) (err error) {
 
 func (c *checker) known(p *Place, f *field, v value) error {
 	switch {
-	case f.ifEmpty != "" && v.empty():
-		return fmt.Errorf("%s is empty, %s", join(p.Path, f.name), f.ifEmpty)
 	case f.typ == reflect.TypeFor[Default]() && !v.unset() && !IsDefault(v.text()):
 		return fmt.Errorf("%s is %.*q, but there are no namespaces, partitions or cluster peers: leave the field out to act on the local object",
 			join(p.Path, f.name), maxName, v.text())

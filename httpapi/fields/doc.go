@@ -6,7 +6,6 @@
 //	unknown:"warn"     the rule Warn, for this object and those inside it
 //	unknown:"refuse"   the rule Refuse
 //	keys:"snake"       names may also be in snake case, here and inside
-//	empty:"REASON"     the field must not be "" or [], for that reason
 //
 // A field that the handler does not read has one of the types Ignored, Unused and Default. To add such a field to a type of the
 // model, embed that type in a struct.

@@ -13,7 +13,7 @@ import (
 
 type limits struct {
 	Datacenters   []string
-	ExpirationTTL string `empty:"so it never ends"`
+	ExpirationTTL string
 }
 
 type sample struct {
@@ -80,8 +80,6 @@ func TestRules(t *testing.T) {
 		{Warn, `{"Namespace":"Default","Partition":"","PeerName":null}`, "passes"},
 		{Warn, `{"peername":"east"}`, `refused: PeerName is "east"`},
 		{Warn, `{"Partition":["a"]}`, "refused"},
-		{Warn, `{"ExpirationTTL":""}`, "refused: ExpirationTTL is empty, so it never ends"},
-		{Warn, `{"ExpirationTTL":null}`, "passes"},
 
 		{Refuse, `{"Proxy": {"local_port" : 1, "Config":{"a_b":1}}}`, `renamed: {"Proxy": {"LocalPort" : 1, "Config":{"a_b":1}}}`},
 		{Refuse, `{"Proxy":{"LocalPort":1,"local_port":0}}`, "passes"},

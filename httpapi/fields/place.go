@@ -57,7 +57,6 @@ type Place struct {
 type field struct {
 	name, folded string
 	typ          reflect.Type
-	ifEmpty      string
 	inner        *Place // nil unless the value has objects with known fields
 	keyed        bool   // the value is a map of such objects
 }
@@ -98,7 +97,7 @@ func newPlace(t reflect.Type, p Place) *Place {
 }
 
 func (p *Place) newField(name string, f reflect.StructField) field {
-	out := field{name: name, folded: fold(name), typ: f.Type, ifEmpty: f.Tag.Get("empty")}
+	out := field{name: name, folded: fold(name), typ: f.Type}
 	t, containers := element(f.Type)
 	if t.Kind() != reflect.Struct || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return out

@@ -32,7 +32,7 @@ type DrainOrder struct {
 	// WholeDatacenter drains all nodes, and cannot be combined with Zone or NodeMeta. It must be explicit, so that a forgotten
 	// selector does not drain everything.
 	WholeDatacenter bool
-	Service         string
+	Service         string `json:",omitempty"`
 	Reason          string
 	For             time.Duration
 }
