@@ -66,10 +66,12 @@ func (s *twoSites) certify(name, datacenter string) *trust.Identity {
 	return id
 }
 
-func (s *twoSites) replaceRoot() {
-	next, err := s.fra.State().Ledger.NextRoot(time.Now(), true)
+func (s *twoSites) replaceRoot() { s.replaceRootAt(s.fra) }
+
+func (s *twoSites) replaceRootAt(k *Keeper) {
+	next, err := k.State().Ledger.NextRoot(time.Now(), true)
 	s.must(err)
-	s.fra.Merge(next)
+	k.Merge(next)
 }
 
 func (s *twoSites) revokeAms() {
@@ -160,6 +162,19 @@ func TestClaimsArriveBeforeSecondExchange(t *testing.T) {
 			s.exchange(s.ams, "fra", s.dial(s.fra))
 		}))
 		s.wantRootKeyAtAms(false)
+	})
+}
+
+// TestRivalRootIsReplacedDuringDial checks that an operator is never asked to confirm a root that its site has already replaced.
+func TestRivalRootIsReplacedDuringDial(t *testing.T) {
+	withTwoSites(t, func(s *twoSites) {
+		s.replaceRoot()
+		s.replaceRootAt(s.ams)
+		s.exchange(s.ams, "fra", s.dial(s.fra, func() { s.replaceRootAt(s.ams) }))
+		ams := s.ams.State()
+		if got := s.fra.State().Unconfirmed[ams.Self.ID()].Root; got != "" && got != ams.Ledger.RootID() {
+			s.t.Errorf("fra reports the root %s, but ams has %s", got, ams.Ledger.RootID())
+		}
 	})
 }
 

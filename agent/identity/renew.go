@@ -350,7 +350,8 @@ func (k *Keeper) exchangeAt(ctx context.Context, dial Dial, addr, datacenter str
 // An earlier ledger could lack a thief's record, and the peer would then answer with its new root.
 func (k *Keeper) exchangeOnce(ctx context.Context, dial Dial, addr, datacenter, cleared string) (peer *source, _ *enroll.Answer,
 	withheld bool, _ error) {
-	out, err := dial.exchange(ctx, addr, k.State().Identity, func(chain []*x509.Certificate) (*enroll.Offer, error) {
+	presented := k.State().Identity
+	out, err := dial.exchange(ctx, addr, presented, func(chain []*x509.Certificate) (*enroll.Offer, error) {
 		s, witness := k.State(), enroll.Follows
 		m, err := s.serverOf(datacenter, chain)
 		if err == nil && s.Ledger.IsOfUnknownRebuild(m) {
@@ -360,6 +361,9 @@ func (k *Keeper) exchangeOnce(ctx context.Context, dial Dial, addr, datacenter, 
 		}
 		if err != nil {
 			return nil, err
+		}
+		if !slices.Equal(presented.Chain[0], s.Chain[0]) { // the peer would judge the offer by the root of the former certificate
+			return nil, fault.Newf(fault.Unavailable, "this machine has renewed its certificate while it connected: try again")
 		}
 		peer = &source{Machine: m, chain: chain}
 		if !s.Self.Server {
