@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/warning"
 )
@@ -102,6 +103,7 @@ func TestFieldsOfClients(t *testing.T) {
 		{"PUT /v1/acl/token/id", fullJSON[api.ACLTokenExpanded](t)},
 		{"PUT /v1/acl/token/id", fullJSON[api.ACLTokenListEntry](t)},
 		{"PUT /v1/acl/token/id/clone", fullJSON[api.ACLTokenListEntry](t)},
+		{"PUT /v1/acl/block/id", fullJSON[acl.Block](t)},
 		{"PUT /v1/acl/policy", fullJSON[api.ACLPolicy](t)},
 		{"PUT /v1/acl/role", fullJSON[api.ACLRole](t)},
 		{"PUT /v1/acl/auth-method", fullJSON[api.ACLAuthMethod](t)},
@@ -126,7 +128,7 @@ func TestSlipsInWrites(t *testing.T) {
 	for _, tt := range [][3]string{
 		{"PUT /v1/catalog/deregister", `{"Node":"a","service_id":""}`, `the nearest known field is "ServiceID"`},
 		{"PUT /v1/catalog/deregister", `{"Node":"a","PeerName":"east"}`, "refused"},
-		{"PUT /v1/catalog/register", `{"Service":{"Check":{"Status":"critical"}}}`, `"Check", on another level`},
+		{"PUT /v1/catalog/register", `{"Service":{"Check":{"Status":"critical"}}}`, `another level has "Check"`},
 		{"PUT /v1/catalog/register", `{"Service":{"Namespace":"team"}}`, "refused"},
 		{"PUT /v1/agent/service/register", `{"Name":"a","peer_name":"east"}`, "refused"},
 		{"PUT /v1/txn", `[{"KV":{"Verb":"delete-tree","Prefix":"a/"}}]`, "refused"},
@@ -135,11 +137,14 @@ func TestSlipsInWrites(t *testing.T) {
 		{"PUT /v1/acl/token", `{"TTL":"5m"}`, `the nearest known field is "ExpirationTTL"`},
 		{"PUT /v1/acl/token/id/clone", `{"ExpirationTTL":"1h"}`, "warning"},
 		{"POST /v1/query", `{"Service":{"Service":"a","Peer":"east"}}`, "refused"},
-		{"POST /v1/query", `{"Service":{"Service":"a"},"OnlyPassing":true}`, `"Service.OnlyPassing", on another level`},
+		{"POST /v1/query", `{"Service":{"Service":"a"},"OnlyPassing":true}`, `another level has "Service.OnlyPassing"`},
 		{"POST /v1/query", `{"Service":{"Service":"a","Tag":"b"}}`, "refused"},
 		{"POST /v1/query", `{"Service":{"Service":"a"},"Description":"b"}`, "warning"},
 		{"PUT /v1/drain", `{"Zone":"a","Other":null}`, "refused"},
 		{"PUT /v1/drain?dry_run", ``, `the nearest known parameter is "dry-run"`},
+		{"PUT /v1/drain?dry-run=0&dry-run=1", ``, "repeated"},
+		{"POST /v1/query", `{"Service":{"Service":"a","PassingOnly":true}}`, `refused`},
+		{"PUT /v1/catalog/deregister", `{"Node":"a","ServiceName":"b"}`, `the nearest known field is "ServiceID"`},
 		{"PUT /v1/enrolment/replace-root", `{"Other":false}`, "refused"},
 		{"PUT /v1/undo/1", `{"DryRun":true}`, "refused"},
 		{"PUT /v1/undo/1", `dry-run=true`, "not JSON"},
@@ -167,6 +172,9 @@ func TestWritesReachWhatTheyName(t *testing.T) {
 		{"PUT", "/v1/catalog/register", `{"Service":{"Proxy":{"destination_service_name":"db"}}}`, `"DestinationServiceName":"db"`},
 		{"PUT", "/v1/txn", `[{"Service":{"Verb":"set","Service":{"Proxy":{"local_service_port":80}}}}]`, `"LocalServicePort":80`},
 		{"PUT", "/v1/connect/intentions/exact?source=a&destination=b", `{"Action":"allow","SourceNS":"team"}`, ""},
+		{"PUT", "/v1/txn", `[{"Node":{"Verb":"delete","Node":{"Node":"a","Datacenter":"ams"}}}]`, ""},
+		{"PUT", "/v1/txn", `[{"Service":{"Verb":"delete","Node":"a","Service":{"ID":"b","Datacenter":"ams"}}}]`, ""},
+		{"PUT", "/v1/txn?dc=ams", `[{"Node":{"Verb":"delete","Node":{"Node":"a","Datacenter":"ams"}}}]`, "delete"},
 		{"PUT", "/v1/acl/token", `{"ExpirationTTL":""}`, ""},
 		{"PUT", "/v1/acl/token", `{"ExpirationTTL":null,"Description":"ci"}`, `"ci"`},
 		{"PUT", "/v1/drain", `{"WholeDatacenter":true,"Service":"","Reason":"","For":"1h"}`, ""},

@@ -5,10 +5,14 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/fields"
 	"consul.internal/rpc"
 )
 
-type blockBody struct{ Description string }
+type blockBody struct {
+	Description                                      string
+	AccessorID, BlockedBy, CreateTime, TokenGoneTime fields.Ignored // of a block that was read
+}
 
 // block blocks or unblocks a token.
 func (a handlers) block(w http.ResponseWriter, r *http.Request) (any, error) {

@@ -92,7 +92,7 @@ func (rt Route) CheckWrite(h http.Header, r *http.Request) error {
 	if !ok {
 		return fmt.Errorf("%s %s does not declare what it understands; please report this bug", r.Method, rt.Path)
 	}
-	if err := w.checkParameters(r.URL.RawQuery); err != nil || w.Body == nil {
+	if err := w.checkParameters(r); err != nil || w.Body == nil {
 		return err
 	}
 	body, err := Body(r)
@@ -115,17 +115,19 @@ func (rt Route) CheckWrite(h http.Header, r *http.Request) error {
 // commonParameters are accepted on every route, because clients add them to all requests.
 var commonParameters = []string{"dc", "datacenter", "token", "pretty", "ns", "partition", "stale", "consistent", "wait", "relay-factor"}
 
-func (w Write) checkParameters(query string) error {
+func (w Write) checkParameters(r *http.Request) error {
 	if w.ReadOnly {
 		return nil
 	}
-	for pair := range strings.SplitSeq(query, "&") {
+	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		rawName, rawValue, _ := strings.Cut(pair, "=")
 		name, badName := url.QueryUnescape(rawName)
 		value, badValue := url.QueryUnescape(rawValue)
 		switch {
 		case badName != nil || badValue != nil || strings.Contains(pair, ";"): // the message omits the pair, which may have a token
 			return BadRequest(`Invalid query string: separate parameters with "&", and write ";" as %3B and "%" as %25`)
+		case w.Strict && slices.Contains(w.Parameters, name) && Parameter(r, name) != value:
+			return BadRequest(fmt.Sprintf("Invalid query parameter: %q - it is repeated with another value, but can have only one", name))
 		case pair == "" || slices.Contains(commonParameters, name) || slices.Contains(w.Parameters, name):
 		case fields.MeansDryRun(name) && !slices.Contains(w.Parameters, "dry-run"):
 			if dry, err := strconv.ParseBool(value); dry || err != nil || w.Strict {

@@ -41,7 +41,7 @@ func TestRules(t *testing.T) {
 		{Refuse, `{"NAME":"a","datacenters":["x"],"Hash":"1","Checks":[null,{"ttl":"1s"}],"\u0053ession":"s"} trailing`, "passes"},
 		{Refuse, `{"Datacenter":"x"}`, `refused: json: unknown field "Datacenter"; the nearest known field is "Datacenters"`},
 		{Refuse, `{"TTL":"5m"}`, `refused: json: unknown field "TTL"; the nearest known field is "ExpirationTTL"`},
-		{Refuse, `{"Tags":["a"]}`, `refused: json: unknown field "Tags"; the nearest known field is "Service.Tags", on another level`},
+		{Refuse, `{"Tags":["a"]}`, `refused: json: unknown field "Tags"; another level has "Service.Tags", and here the known fields are Session`},
 		{Refuse, `{"Checks":[{},{"Zzz":1}]}`, `refused: json: unknown field "Zzz" in Checks[]; the known fields are TTL`},
 		{Refuse, `{"Service":{"Zzz":1},"Service":{}}`, "refused"},
 		{Refuse, `{"Label":"a"}`, "refused"},

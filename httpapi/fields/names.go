@@ -40,7 +40,7 @@ func isSlip(a, b string) bool {
 	}
 	letters := func(s string) []byte { return slices.Sorted(slices.Values([]byte(s))) }
 	distance := levenshtein.Distance(a, b, nil)
-	return (distance <= edits && len(b) > 2) || distance == 0 || (distance == 2 && slices.Equal(letters(a), letters(b)))
+	return (distance <= edits && len(b) > 2) || distance == 0 || ((distance == 2 || edits == 2) && slices.Equal(letters(a), letters(b)))
 }
 
 // matching returns the name of the first obeyed field whose folded name matches, or "".
@@ -88,8 +88,11 @@ func (p *Place) hint(top *Place, key string) string {
 	if name := p.meant(key); name != "" {
 		return fmt.Sprintf("the nearest known field is %q", name)
 	}
-	if path := top.elsewhere(key); path != "" {
-		return fmt.Sprintf("the nearest known field is %q, on another level", path)
+	const stem = 6 // ServiceName begins like ServiceID
+	if folded := fold(key); len(folded) > stem {
+		if name := p.matching(func(known string) bool { return len(known) > stem+1 && known[:stem] == folded[:stem] }); name != "" {
+			return fmt.Sprintf("the nearest known field is %q", name)
+		}
 	}
 	var known []string
 	for _, f := range p.fields {
@@ -100,5 +103,9 @@ func (p *Place) hint(top *Place, key string) string {
 	if len(known) == 0 {
 		return "no field is read there"
 	}
-	return "the known fields are " + strings.Join(known, ", ")
+	text := "the known fields are " + strings.Join(known, ", ")
+	if path := top.elsewhere(key); path != "" {
+		return fmt.Sprintf("another level has %q, and here %s", path, text)
+	}
+	return text
 }

@@ -26,7 +26,8 @@ type serviceOp struct {
 	Node    string
 	Service struct {
 		catalog.Service
-		Weights *catalog.Weights
+		Weights    *catalog.Weights
+		Datacenter string
 	}
 }
 
@@ -36,6 +37,18 @@ type txnOp struct {
 	Node    *kv.NodeOp
 	Service *serviceOp
 	Check   *kv.CheckOp
+}
+
+// deletesIn returns the datacenter of the node or service that op deletes, if op names one.
+func (op *txnOp) deletesIn() string {
+	deletes := func(v kv.Verb) bool { return v == kv.Delete || v == kv.DeleteCAS }
+	switch {
+	case op.Node != nil && deletes(op.Node.Verb):
+		return op.Node.Node.Datacenter
+	case op.Service != nil && deletes(op.Service.Verb):
+		return op.Service.Service.Datacenter
+	}
+	return ""
 }
 
 // txnFields describes an operation with all that clients send.
@@ -145,7 +158,7 @@ func (s txnAPI) ops(r *http.Request) ([]kv.Op, error) {
 		return nil, edge.Failed(http.StatusRequestEntityTooLarge,
 			fmt.Sprintf("Transaction contains too many operations (%d > %d)", len(body), kv.MaxOps))
 	}
-	ops := make([]kv.Op, len(body))
+	ops, here := make([]kv.Op, len(body)), cmp.Or(edge.Target(r).Datacenter, s.Settings().Datacenter)
 	for i, raw := range body {
 		var op txnOp
 		if err := json.Unmarshal(raw, &op); err != nil {
@@ -158,6 +171,10 @@ func (s txnAPI) ops(r *http.Request) ([]kv.Op, error) {
 		if most := s.Settings().KVMaxValueSize; op.KV != nil && int64(len(op.KV.Value)) > most {
 			return nil, edge.Failed(http.StatusRequestEntityTooLarge,
 				fmt.Sprintf("Value for key %q is too large (%d > %d bytes)", op.KV.Key, len(op.KV.Value), most))
+		}
+		if named := op.deletesIn(); named != "" && !catalog.EqualFold(named, here) {
+			return nil, edge.BadRequest(fmt.Sprintf("Operation %d deletes an object of the datacenter %.64q, but the transaction runs in %.64q: "+
+				"select the datacenter with ?dc", i, named, here))
 		}
 		ops[i] = kv.Op{KV: op.KV, Node: op.Node, Check: op.Check}
 		if in := op.Check; in != nil {

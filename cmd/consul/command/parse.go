@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"consul.internal/internal/hclconf"
@@ -33,9 +34,12 @@ func (c *Command) Parse(words []string) (args []string, err error) {
 			afterArgument = false
 			continue
 		case len(args) >= c.Verbatim:
+			name, _, _ := strings.Cut(word, "=") // the value may be a secret
 			if near := c.mistypedFlag(word); near != "" {
-				name, _, _ := strings.Cut(word, "=") // the value may be a secret
 				return nil, c.refuse("the argument %s looks like the flag -%s: correct it, or put it after -- if it is data", name, near)
+			}
+			if isUsualLimit(word) {
+				return nil, c.refuse("this command has no flag %s: leave it out, or put it after -- if it is data", name)
 			}
 		}
 		args, words, afterArgument = append(args, word), words[1:], true
@@ -49,7 +53,8 @@ func (c *Command) parseFlag(words []string) (rest []string, _ error) {
 	length := 1
 	if f := c.Flags.Lookup(name); f != nil && !isSwitch(f) && !joined && len(words) > 1 {
 		value, length = words[1], 2
-		if next, _, _ := splitFlag(value); strings.HasPrefix(value, "-") && c.flagSpelled(next) != "" { // as in -reason $UNSET -dry-run
+		next, _, hasValue := splitFlag(value)
+		if strings.HasPrefix(value, "-") && (c.flagSpelled(next) != "" || (hasValue && c.mistypedFlag(value) != "")) { // -reason $UNSET -dry-run
 			return nil, c.refuse("-%[1]s has no value, because the flag -%[2]s follows it: give it a value, or write -%[1]s=-%[2]s", name, next)
 		}
 	}
@@ -109,6 +114,12 @@ func (c *Command) mistypedFlag(word string) (found string) {
 		}
 	})
 	return found
+}
+
+// isUsualLimit reports whether a word is a flag that limits so many commands that users expect it of all.
+func isUsualLimit(word string) bool {
+	name, _, _ := splitFlag(word)
+	return strings.HasPrefix(word, "-") && slices.Contains([]string{"datacenter", "dc", "dryrun"}, plainName(name))
 }
 
 // isTypo reports whether a is close to b. Short names may differ only in one letter or one swap, because two edits would turn
