@@ -190,7 +190,7 @@ func TestWritesReachWhatTheyName(t *testing.T) {
 		caller.first = nil
 		r := do(s, tt[0], tt[1], tt[2])
 		call, err := json.Marshal(caller.first)
-		if tt[3] == "" && (caller.first != nil || r.StatusCode != http.StatusBadRequest) || !strings.Contains(string(call), tt[3]) {
+		if (tt[3] == "" && (caller.first != nil || r.StatusCode != http.StatusBadRequest)) || !strings.Contains(string(call), tt[3]) {
 			t.Errorf("%s %s %s: status %d and the call %s (%v), want %q", tt[0], tt[1], tt[2], r.StatusCode, call, err, tt[3])
 		}
 	}
