@@ -144,6 +144,16 @@ func enrolmentKinds() []kind {
 
 const rootReplaced = "root replaced"
 
+// rareKinds names the steps that lead straight to a rare event: a rebuild, a promotion, a new root or a rename. Short plans begin with them.
+func rareKinds() []string {
+	return []string{
+		"datacenter rebuilt", "disks put back", "primary emptied", "init -restore after a loss", "init -restore after a theft",
+		"init -restore beside a live site",
+		"promote", "handover", "dead primary replaced", "cut-off primary replaced", "rival promotions",
+		rootReplaced, "agent renamed",
+	}
+}
+
 func (k kind) fits(l *Layout) bool { return k.needs == nil || k.needs(l) }
 
 // weighted returns the kinds that fit a layout, each as often as its weight says.
