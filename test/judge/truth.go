@@ -200,6 +200,10 @@ func (w *world) observe(m *machine) model.Machine {
 	if m.agent != nil && w.layout.Enrolled {
 		m.dnsSecret = m.agent.dnsSecret()
 	}
+	if _, expires := w.truth[m.DC].ends[m.dnsSecret]; expires {
+		m.replacedSecret = m.dnsSecret
+	}
+	seen.OldSecret = m.dnsSecret != "" && m.dnsSecret == m.replacedSecret
 	for dc := range model.Datacenters {
 		seen.Accepted[dc] = w.truth[w.truth[dc].primary].tokens[m.token] && (!w.copies[dc] || w.truth[dc].tokens[m.token])
 		if w.layout.Enrolled {

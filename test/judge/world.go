@@ -112,6 +112,7 @@ type machine struct {
 	home           string                // the name of its directories
 	enrolled       *identity.EnrolResult // the result of "consul init" or "consul enroll"
 	dnsSecret      string                // of an enrolled machine, as its agent last had it
+	replacedSecret string                // the last such secret that a new root has replaced
 	revoked        bool                  // the operator has begun to revoke this server
 	unlisted       bool                  // its token does not allow its services yet
 	astray         bool                  // see noteAstray

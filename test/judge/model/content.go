@@ -46,8 +46,18 @@ func (t *trial) mustKeep(x *target) bool {
 	// After a stale answer, the agent can learn of a time without instances that lies before that answer.
 	return !t.exempt(EmptiedName, x.history.some(min(since, x.heard), t.Done, empty)) &&
 		!t.exempt(DatacenterGone, x.forgotten) &&
-		!t.exempt(TokenRefused, !holds(t.self.accepted, true, since-catchUp, t.Done)) &&
+		!t.exempt(TokenRefused, t.wasRefused(since)) &&
 		!t.exempt(UnsavedName, !saved && t.crashedBeforeSave(x, since))
+}
+
+// wasRefused reports whether a datacenter on which the name may depend has refused the agent's token since a time. A remote name may
+// pass through any datacenter.
+func (t *trial) wasRefused(since time.Duration) bool {
+	accepted := t.self.atHome
+	if slices.ContainsFunc(t.targets, func(x *target) bool { return x.DC != t.own }) {
+		accepted = t.self.accepted
+	}
+	return !holds(accepted, true, since-catchUp, t.Done)
 }
 
 // orders returns the orders in which the targets may be tried.

@@ -64,6 +64,9 @@ const (
 	learnLimit = time.Minute
 	// successionLimit is how long the WAN pool may take to list a server as failed, so that another one can have its name.
 	successionLimit = time.Minute
+	// secretLimit is how long a client agent may take to replace an outdated secret. The manual says "a few seconds", and R3 gives
+	// five to an agent that can reach a current server.
+	secretLimit = staleLimit
 	// restoreLimit is how long agents wait for the restore of a new cluster.
 	restoreLimit = time.Hour
 )
@@ -178,8 +181,11 @@ func AnswerExemptions() []Terms {
 		Permit:    "R3 lets a name be stale for five seconds.",
 	}, {
 		Name: TokenRefused, Until: "the agent has a valid token and reaches a server",
-		Condition: "A known name is stale or fails after a datacenter has refused the agent's DNS token.",
-		Permit:    "G7, and docs/guides/acl.md: agents drop the subscriptions of a deleted token.",
+		Condition: "A known name is stale or fails after a datacenter has refused the agent's DNS token. For a name of the own datacenter, " +
+			"only a refusal there counts. A secret that a new root has replaced excuses a client agent only until it has reached its " +
+			"servers for five seconds.",
+		Permit: "G7, and docs/guides/acl.md: agents drop the subscriptions of a deleted token. docs/guides/rebuild.md: a machine that " +
+			"was off or cut off may return SERVFAIL for a few seconds when it gets its new secrets.",
 	}, {
 		Name: TokenUnchecked, Until: "the primary datacenter can be reached, or the server has its data",
 		Condition: "Names are stale or fail through a server that has no copy of the DNS token, and cannot ask for one.",

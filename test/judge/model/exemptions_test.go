@@ -34,6 +34,15 @@ func exemptionPairs() map[Exemption][]pair {
 		s.last().Machines[client].Up = false
 		return &s.last().Machines[client]
 	}
+	// oldSecret adds a scene in which the client agent, which knows the remote name, still has a replaced secret.
+	oldSecret := func(s *story, at float64, valid bool, isolated ...int) {
+		if len(s.Answers) == 0 {
+			s.says(20, remote, in2)
+		}
+		s.cut(at, isolated...)
+		m := &s.last().Machines[client]
+		m.OldSecret, m.Accepted = true, [Datacenters]bool{valid, valid, valid}
+	}
 	limited := func(s *story, seconds Seconds) {
 		s.steers(0, dc2, "a+", &Policy{MaxStale: &seconds})
 		s.answers(40, steered, "21")
@@ -178,6 +187,22 @@ func exemptionPairs() map[Exemption][]pair {
 			s.cut(30)
 			s.last().Machines[client].Accepted[dc2] = false
 			s.cut(40)
+			s.says(x, remote).Failed = true
+		}}, {0, 1, func(s *story, x float64) { // the datacenter x refuses it, and the name is of dc1
+			s.has(0, dc1, "web", 1)
+			s.says(20, local, ip(dc1, 1))
+			s.cut(30, client)
+			s.last().Machines[client].Accepted[int(x)] = false
+			s.says(40, local).Failed = true
+		}}, {25.1, 24.9, func(s *story, x float64) { // the agent is with its server from the replacement at x until a cut
+			oldSecret(s, x, true)
+			oldSecret(s, 30, true, client)
+			oldSecret(s, 35, false, client)
+			s.says(36, remote).Failed = true
+		}}, {50, 51, func(s *story, x float64) { // the agent has missed the replacement, and returns at 40 s
+			oldSecret(s, 25, true, client)
+			oldSecret(s, 35, false, client)
+			oldSecret(s, 40, false)
 			s.says(x, remote).Failed = true
 		}}},
 		TokenUnchecked: {{45, 46, func(s *story, x float64) {

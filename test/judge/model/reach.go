@@ -39,6 +39,7 @@ type circumstances struct {
 	hasServers series[bool]              // the agent is a running server, or connects to one of its datacenter
 	hasLeader  series[bool]              // the agent connects to the leader of its datacenter
 	accepted   series[bool]              // the token is valid everywhere
+	atHome     series[bool]              // the token is valid in the own datacenter
 	asleep     series[bool]
 	crashed    series[bool]
 	node       series[string]
@@ -67,7 +68,7 @@ func survey(r *Record) []circumstances {
 		c.asleep, c.crashed, c.node = newSeries[bool](), newSeries[bool](), newSeries[string]()
 		c.blank, c.calls = newSeries[int](), newSeries[Set]()
 		c.presenceExcuses, c.strictPresence = newSeries[excuses](), newSeries[presence]()
-		c.server, c.knowsLeader = r.Agents[a].Server, newSeries[bool]()
+		c.server, c.knowsLeader, c.atHome = r.Agents[a].Server, newSeries[bool](), newSeries[bool]()
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
 			c.refused[dc], c.reachExcuses[dc] = newSeries[bool](), newSeries[excuses]()
@@ -94,6 +95,7 @@ func survey(r *Record) []circumstances {
 			c.hasServers.put(scene.At, n.anyServer(r.Agents[a].DC, m.Calls.Has), equal)
 			c.hasLeader.put(scene.At, n.anyServer(r.Agents[a].DC, func(l int) bool { return m.Calls.Has(l) && n.leads(l) }), equal)
 			c.accepted.put(scene.At, !slices.Contains(m.Accepted[:r.datacenters()], false), equal)
+			c.atHome.put(scene.At, m.Accepted[r.Agents[a].DC], equal)
 			c.asleep.put(scene.At, m.Asleep, equal)
 			c.crashed.put(scene.At, m.Crashed, equal)
 			c.node.put(scene.At, m.Node, equal)

@@ -131,6 +131,8 @@ type Machine struct {
 	WANBlocked Set
 	// Accepted reports for each datacenter whether the agent's DNS token is valid there.
 	Accepted [Datacenters]bool
+	// OldSecret reports that a new root has replaced the secret of that token, and that the agent has not taken the new one yet.
+	OldSecret bool
 }
 
 // Set is a set of agents.

@@ -56,8 +56,40 @@ func withReturns(r *Record) []Scene {
 				},
 			}.bound(r, scenes)
 		}
+		scenes = withNewSecret(r, scenes, a)
 	}
 	return scenes
+}
+
+// withNewSecret returns the scenes in which the token of a client agent counts as valid once the agent has had the time to replace its
+// secret. The former secret works for longer than that, so an agent that has stayed with its servers is never excused. A server has no
+// such limit, because its peers may withhold the new root until an operator confirms its changes.
+func withNewSecret(r *Record, scenes []Scene, a int) []Scene {
+	if r.Agents[a].Server {
+		return scenes
+	}
+	return absence{
+		limit:   secretLimit,
+		lasts:   func(n network) bool { return n.Machines[a].OldSecret },
+		canJoin: func(n network) bool { return n.hasAllServers(a) },
+		end: func(s *Scene) {
+			s.Machines = slices.Clone(s.Machines)
+			for dc := range Datacenters {
+				s.Machines[a].Accepted[dc] = true
+			}
+		},
+	}.bound(r, scenes)
+}
+
+// hasAllServers reports whether a client agent is a member of its datacenter, whose servers are all current and within its reach.
+func (n network) hasAllServers(a int) bool {
+	m, dc := n.Machines[a], n.Agents[a].DC
+	lacks := func(s int) bool {
+		server := n.Machines[s]
+		return !server.Spare && (!m.Calls.Has(s) || !n.current(s) || server.Departing || server.Entering)
+	}
+	outside := m.Astray || m.Entering || m.Departing || n.Rebuilding[dc]
+	return !outside && n.agentCanJoin(a) && !n.anyServer(dc, lacks)
 }
 
 // bound returns the scenes with a further one at each end of the absence.
