@@ -112,8 +112,10 @@ func (w *world) restore() {
 }
 
 // left lets an agent leave. The undo starts it again with its data.
-func (w *world) left() undo {
-	m, gone := w.anyMachine(), make(chan struct{})
+func (w *world) left() undo { return w.leave(w.anyMachine()) }
+
+func (w *world) leave(m *machine) undo {
+	gone := make(chan struct{})
 	if m.busy || !w.mayRemove(m) {
 		return nil
 	}
@@ -159,6 +161,7 @@ func (w *world) grow() {
 		return w.takesWrites(first)
 	})
 	w.sleep(1, 5)
+	w.takeImages(first.DC)
 	if w.random.IntN(2) == 0 { // the manual restarts it for its new configuration
 		w.killed("server", first)()
 	}

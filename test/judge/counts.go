@@ -16,6 +16,7 @@ const (
 	rareRepair   = "a server has repaired its damaged data"
 	rareRefused  = "a promotion was refused"
 	rareRepeated = "an interrupted enrolment was repeated"
+	rareGaveWay  = "a server has dropped a second history"
 	rareRaceLost = "a machine has lost the race for an invitation"
 )
 
@@ -92,7 +93,7 @@ func (c Counts) Unreached() (missing []string) {
 	for _, e := range []model.Exemption{model.Undone, model.PartlyUndone, model.LostWrite, model.SavedWrite} {
 		want(string(e), c.Exempted[e])
 	}
-	for _, branch := range []string{rareRepair, rareRefused, rareRepeated, rareRaceLost} {
+	for _, branch := range []string{rareRepair, rareRefused, rareRepeated, rareRaceLost, rareGaveWay} {
 		want(branch, c.Rare[branch])
 	}
 	return missing

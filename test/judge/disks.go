@@ -47,10 +47,7 @@ func copyDisk(from, to string) error {
 
 // crashed silences a machine, and keeps its disk as it is at that instant. The agent returns before its program does.
 func (w *world) crashed(m *machine) undo {
-	dirs := []string{w.dataDir(m)}
-	if w.layout.Enrolled {
-		dirs = append(dirs, w.identityDir(m))
-	}
+	dirs := w.imagedDirs(m)
 	crash := func(m *machine) {
 		synctest.Wait()
 		m.agent.crashed.Store(true)
@@ -221,8 +218,11 @@ func (w *world) useEarlierDisk(m *machine) {
 	w.onDisk(os.Rename(w.dataDir(m)+".earlier", w.dataDir(m)))
 }
 
-// backUp saves a snapshot of each datacenter.
+// backUp saves a snapshot of each datacenter, and images of the servers.
 func (w *world) backUp() {
+	for dc := range w.layout.datacenters() {
+		w.takeImages(dc)
+	}
 	for dc := range w.layout.datacenters() {
 		w.backups[dc] = w.must(w.servers(dc)[0], http.MethodGet, snapshotPath, nil)
 		w.change(func() { w.truth[dc].backup, w.truth[dc].steeringBackup = w.truth[dc].catalog, w.truth[dc].steering })

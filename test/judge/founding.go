@@ -120,6 +120,7 @@ func (w *world) admit(m *machine, repeat func(try func() error)) {
 	role := trust.Client
 	if m.Server {
 		role = trust.Server
+		w.takeImages(m.DC)
 	}
 	w.admitAs(m, m.DC, object{"Role": role}, repeat)
 }

@@ -39,6 +39,9 @@ func largeEnrolled(l *Layout) bool { return hasLarge(l) && l.Enrolled }
 // unaskedEnrolled is for steps in which servers outside the layout give answers. Package model does not know their catalogs.
 func unaskedEnrolled(l *Layout) bool { return !l.Asked && l.Enrolled }
 
+// largeUnasked is for steps that can give a datacenter two histories. Package model knows one catalog for each.
+func largeUnasked(l *Layout) bool { return hasLarge(l) && !l.Asked }
+
 // unenrolled is for steps that an identity rules out: it fixes the node name, and always has a DNS token.
 func unenrolled(l *Layout) bool      { return !l.Enrolled }
 func largeUnenrolled(l *Layout) bool { return hasLarge(l) && unenrolled(l) }
@@ -113,7 +116,7 @@ func kinds() []kind {
 	}
 }
 
-// lifeKinds lists the episodes of a cluster's planned life. Every seed may have all that fit its layout.
+// lifeKinds lists the episodes of a cluster's life: planned work, and its accidents. Every seed may have all that fit its layout.
 func lifeKinds() []kind {
 	return []kind{
 		{"rolling reboots", episode, 2, hasLarge, whole((*world).rebootInTurn)},
@@ -124,6 +127,9 @@ func lifeKinds() []kind {
 		{"init -restore after a loss", episode, 3, enrolled, whole((*world).rebuildSite)},
 		{"init -restore after a theft", episode, 2, unaskedEnrolled, whole((*world).rebuildStolenSite)},
 		{"init -restore beside a live site", episode, 1, enrolled, whole((*world).rehearse)},
+		{minorityPutBack, episode, 3, largeUnasked, whole((*world).putMinorityBack)},
+		{leavesDuringRestarts, episode, 2, nil, whole((*world).leaveDuringRestarts)},
+		{rootMissed, episode, 2, unaskedEnrolled, whole((*world).missRoot)},
 	}
 }
 
@@ -142,15 +148,20 @@ func enrolmentKinds() []kind {
 	}
 }
 
-const rootReplaced = "root replaced"
+const (
+	rootReplaced         = "root replaced"
+	rootMissed           = "site misses a root and meets a rebuild"
+	minorityPutBack      = "minority put back"
+	leavesDuringRestarts = "agents leave while servers restart"
+)
 
-// rareKinds names the steps that lead straight to a rare event: a rebuild, a promotion, a new root or a rename. Short plans begin with them.
+// rareKinds names the steps that lead straight to a rare event, such as a rebuild, a promotion, a new root or a rename.
 func rareKinds() []string {
 	return []string{
 		"datacenter rebuilt", "disks put back", "primary emptied", "init -restore after a loss", "init -restore after a theft",
 		"init -restore beside a live site",
 		"promote", "handover", "dead primary replaced", "cut-off primary replaced", "rival promotions",
-		rootReplaced, "agent renamed",
+		rootReplaced, rootMissed, "agent renamed", minorityPutBack, leavesDuringRestarts,
 	}
 }
 

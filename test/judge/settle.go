@@ -112,7 +112,7 @@ func (w *world) takesWrites(m *machine) error {
 	return err
 }
 
-// haveOneHistory checks that no server has seen a fork. All disks of a datacenter go back to the same instant, so no step causes one.
+// haveOneHistory checks that no server reports a fork. Only putMinorityBack causes one, and it ends the report.
 func (w *world) haveOneHistory() error {
 	for dc := range w.layout.datacenters() {
 		m := w.servers(dc)[0]

@@ -42,6 +42,7 @@ type world struct {
 	delays    [model.Datacenters][model.Datacenters]time.Duration
 	upstreams []*nameServer // the recursor comes first
 	backups   [model.Datacenters][]byte
+	images    []image
 	enrolment enrolment
 
 	tokens, addresses int // numbers of those issued
@@ -100,6 +101,8 @@ type machine struct {
 	slept atomic.Int64 // the time that only its clock has counted
 	busy  bool         // a fault is using the machine
 	spare atomic.Bool  // see model.Machine
+	// fromImage is set while a server may hold a second history, which is not the truth.
+	fromImage atomic.Bool
 	// restore is the archive that the next start uses; optional.
 	restore string
 	closing sync.WaitGroup
