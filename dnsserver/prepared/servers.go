@@ -84,6 +84,12 @@ func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 		in.Origin.IP = ask.Client.String()
 	}
 	out, err := rpc.Call(ctx, q.Caller, rpc.QueryExecute, in)
+	// A blocking query can outlive the secret with which it began. The refusal of that secret says nothing about the present one.
+	for errors.Is(err, fault.Denied) && in.Token != q.Token() {
+		in = new(*in)
+		in.Token = q.Token()
+		out, err = rpc.Call(ctx, q.Caller, rpc.QueryExecute, in)
+	}
 	if errors.Is(err, fault.NoRoute) {
 		// Distinguish a nonexistent datacenter from one that is currently unreachable.
 		if _, unknown := q.Views.State(ctx, ask.Datacenter); errors.Is(unknown, fault.NotFound) {
