@@ -148,7 +148,10 @@ func (w *world) distrusts(owners *trust.Ledger, site, thief *machine) error {
 func (w *world) reportsClaims(site *extra, want bool) error {
 	var reporting []*machine
 	for _, m := range w.where(func(m *machine) bool { return m.Server }) {
-		if s := m.agent.EnrolmentStatus(); len(s.Unconfirmed)+len(s.StaleRefusals) > 0 {
+		status := m.agent.EnrolmentStatus()
+		claims := slices.ContainsFunc(status.Unconfirmed, func(u trust.Unconfirmed) bool { return u.Datacenter == site.site() })
+		refuses := slices.ContainsFunc(status.StaleRefusals, func(r trust.StaleRefusal) bool { return r.Datacenter == site.site() })
+		if claims || refuses {
 			reporting = append(reporting, m)
 		}
 	}
