@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -280,4 +281,10 @@ func (w *world) prepareEnrolment() {
 	for _, m := range w.active() {
 		w.enrolment.before[m] = w.identityOf(m)
 	}
+}
+
+// enrolmentStatus returns what "consul status" knows about the enrolment of a machine.
+func (w *world) enrolmentStatus(m *machine) (s trust.Status) {
+	w.decode(w.must(m, http.MethodGet, "/v1/agent/enrolment", nil), &s)
+	return s
 }

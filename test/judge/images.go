@@ -244,7 +244,7 @@ func (w *world) confirmRollback() {
 		return
 	}
 	for _, m := range w.servers(w.focus) {
-		if r := m.agent.EnrolmentStatus().Rollback; r.IsOpen() {
+		if r := w.enrolmentStatus(m).Rollback; r.IsOpen() {
 			w.removeIfKnown("confirm", m, put(mayEnrol, "/v1/agent/enrolment/confirm", object{"Code": r.Code()}))
 		}
 	}

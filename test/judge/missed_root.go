@@ -131,7 +131,7 @@ func (w *world) distrusts(owners *trust.Ledger, site, thief *machine) error {
 		case l.IsRevoked(&id.Self) || l.IsRevoked(&w.servers(w.primary)[0].agent.Identity().Self):
 			return fmt.Errorf("%s takes itself or the primary's server for revoked", m)
 		}
-		if refusals := m.agent.EnrolmentStatus().Refusals; len(refusals) > 0 {
+		if refusals := w.enrolmentStatus(m).Refusals; len(refusals) > 0 {
 			return fmt.Errorf("%s is told to enrol again: %q", m, refusals)
 		}
 	}
@@ -148,7 +148,7 @@ func (w *world) distrusts(owners *trust.Ledger, site, thief *machine) error {
 func (w *world) reportsClaims(site *extra, want bool) error {
 	var reporting []*machine
 	for _, m := range w.where(func(m *machine) bool { return m.Server }) {
-		status := m.agent.EnrolmentStatus()
+		status := w.enrolmentStatus(m)
 		claims := slices.ContainsFunc(status.Unconfirmed, func(u trust.Unconfirmed) bool { return u.Datacenter == site.site() })
 		refuses := slices.ContainsFunc(status.StaleRefusals, func(r trust.StaleRefusal) bool { return r.Datacenter == site.site() })
 		if claims || refuses {
