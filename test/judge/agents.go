@@ -35,7 +35,9 @@ func (w *world) arguments(m *machine) []string {
 	if m.restore != "" {
 		args = append(args, "-restore="+m.restore)
 	}
-	if !m.Server {
+	if m.Server {
+		args = append(args, "-hcl", frequentSnapshots)
+	} else {
 		args = append(args, "-hcl", fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL))
 	}
 	return append(args, w.listedArgument(m), "-hcl", w.namer(m.DC).visitorSettings(), "-hcl", fmt.Sprintf(`

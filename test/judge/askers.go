@@ -48,7 +48,29 @@ func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 
 // every calls do in a goroutine of its own until ctx is done, with random pauses of a mean length.
 func (w *world) every(ctx context.Context, wg *sync.WaitGroup, pause time.Duration, do func(*rand.Rand)) {
-	random := rand.New(rand.NewPCG(w.opts.Plan.Seed, w.random.Uint64()))
+	w.repeat(ctx, wg, rand.New(rand.NewPCG(w.opts.Plan.Seed, w.random.Uint64())), pause, do)
+}
+
+// stream tells the generators of different workloads apart.
+type stream uint64
+
+const (
+	registrationStream stream = iota + 1
+	contenderStream
+	auditStream
+	renameStream
+	instanceRenameStream
+	moveStream
+)
+
+// generator returns the nth generator of a workload. It draws nothing from w.random, so that a new workload leaves the draws of saved
+// plans as they are.
+func (w *world) generator(s stream, n int) *rand.Rand {
+	return rand.New(rand.NewPCG(w.opts.Plan.Seed, uint64(s)<<32+uint64(n)))
+}
+
+// repeat is every with a given generator.
+func (w *world) repeat(ctx context.Context, wg *sync.WaitGroup, random *rand.Rand, pause time.Duration, do func(*rand.Rand)) {
 	wg.Go(func() {
 		for w.rest(ctx, between(random, pause/2, pause*3/2)) {
 			do(random)

@@ -107,7 +107,7 @@ func (w *world) flush() {
 // restore puts the last backup into a running datacenter.
 func (w *world) restore() {
 	dc := w.anyDatacenter()
-	w.ledger.restored[dc] = true
+	w.change(func() { w.ledger.restored[dc] = true })
 	w.meanwhile("restore", w.anyRunning(dc), put(mayAll, snapshotPath, w.backups[dc]))
 }
 

@@ -84,7 +84,8 @@ func (c Counts) Unreached() (missing []string) {
 			want("a success of "+name, c.Commands[name])
 		}
 	}
-	for _, k := range objectKinds() {
+	want("a "+lockWrite, c.Writes[lockWrite])
+	for _, k := range allObjectKinds() {
 		want("a write of the kind "+k.name, c.Writes[k.name])
 	}
 	for _, rule := range model.Rules() {

@@ -28,6 +28,8 @@ type ledger struct {
 	number  int // of the last write
 	writing sync.WaitGroup
 	open    bool // writes may begin
+	// closings counts how often the writes were ended. A step does that before it lets a state go back.
+	closings int
 
 	restored [model.Datacenters]bool // the operator has tried a restore
 	lossless bool                    // a promotion has reported that the primary has handed over
@@ -47,7 +49,8 @@ type entry struct {
 	acknowledged bool
 	exempt       bool // every disk that held its value is lost
 	mayGoBack    bool // the operator has tried a partial restore that covers it
-	wentBack     bool // such a restore has begun after the write, and has succeeded
+	mayRevert    bool // it has tried one for its kind, which undoes a change even where it does not undo a deletion
+	wentBack     bool // a restore that covers it has begun after the write, and has succeeded
 }
 
 // due returns the value that the object must have, as far as the writer knows.
@@ -56,6 +59,11 @@ func (e *entry) due() string {
 		return e.write.value
 	}
 	return e.settled.value
+}
+
+// isChanged reports whether the round has written a new value into an existing object.
+func (e *entry) isChanged() bool {
+	return e.settled.value != "" && e.write != nil && e.write.value != ""
 }
 
 func (e *entry) String() string {
@@ -72,19 +80,32 @@ func (e *entry) String() string {
 
 // startLedger writes objects of all kinds in all datacenters, while the ledger is open and until ctx is done.
 func (w *world) startLedger(ctx context.Context, wg *sync.WaitGroup) {
-	for _, k := range objectKinds() {
+	entries := w.addEntries(objectKinds())
+	for dc := range w.layout.datacenters() {
+		usable := writableIn(dc, entries)
+		w.every(ctx, wg, ledgerPause, func(r *rand.Rand) { w.write(ctx, pick(r, usable), pick(r, w.all(dc)), r.IntN(2) == 0) })
+	}
+	w.startRenames(ctx, wg)
+}
+
+// addEntries adds the objects of some kinds to the ledger, and returns them.
+func (w *world) addEntries(kinds []*objectKind) (added []*entry) {
+	for _, k := range kinds {
 		for dc := range w.layout.datacenters() {
 			for i := range k.objects {
 				if k.scope == local || dc == dc1 {
-					w.ledger.entries = append(w.ledger.entries, &entry{kind: k, dc: dc, name: fmt.Sprintf("%s-%02d", k.name, i)})
+					added = append(added, &entry{kind: k, dc: dc, name: fmt.Sprintf("%s-%02d", k.name, i)})
 				}
 			}
 		}
 	}
-	for dc := range w.layout.datacenters() {
-		usable := slices.DeleteFunc(slices.Clone(w.ledger.entries), func(e *entry) bool { return e.kind.scope == local && e.dc != dc })
-		w.every(ctx, wg, ledgerPause, func(r *rand.Rand) { w.write(ctx, pick(r, usable), pick(r, w.all(dc)), r.IntN(2) == 0) })
-	}
+	w.ledger.entries = append(w.ledger.entries, added...)
+	return added
+}
+
+// writableIn returns the entries that the agents of a datacenter can write.
+func writableIn(dc model.Datacenter, entries []*entry) []*entry {
+	return slices.DeleteFunc(slices.Clone(entries), func(e *entry) bool { return e.kind.scope == local && e.dc != dc })
 }
 
 // write creates, changes or deletes an object in the background, unless the round has written it.
@@ -118,9 +139,26 @@ func (w *world) write(ctx context.Context, e *entry, through *machine, deletes b
 	})
 }
 
+// whileOpen calls do if writes may begin. closeLedger waits for it.
+func (w *world) whileOpen(do func()) {
+	w.mu.Lock()
+	open := w.ledger.open && !w.paused.Load()
+	if open {
+		w.ledger.writing.Add(1)
+		defer w.ledger.writing.Done()
+	}
+	w.mu.Unlock()
+	if open {
+		do()
+	}
+}
+
 // closeLedger ends the writes of a round.
 func (w *world) closeLedger() {
-	w.change(func() { w.ledger.open = false })
+	w.change(func() {
+		w.ledger.open = false
+		w.ledger.closings++
+	})
 	w.ledger.writing.Wait()
 }
 
@@ -129,7 +167,7 @@ type contents map[string]stored
 
 func contentsOf(s *state.State) contents {
 	all := contents{}
-	for _, k := range objectKinds() {
+	for _, k := range allObjectKinds() {
 		k.read(s, func(name string, v stored) {
 			if strings.HasPrefix(name, k.name+"-") {
 				all[name] = v
@@ -228,7 +266,7 @@ func (w *world) judgeEntry(e *entry, now string, reports []report) (broken Promi
 		return G5, fmt.Sprintf("although a partial restore has succeeded, %q is the value of %s", now, e)
 	case now == e.due(), e.write != nil && now == e.write.value:
 	case w.exempt(model.Undone, earlier && restored):
-	case w.exempt(model.PartlyUndone, earlier && e.mayGoBack):
+	case w.exempt(model.PartlyUndone, earlier && (e.mayGoBack || (e.mayRevert && e.isChanged()))):
 	case w.exempt(model.LostWrite, e.exempt && (earlier || now == "")):
 	case e.kind.scope == local:
 		return G5, fmt.Sprintf("%q is the value of %s", now, e)

@@ -78,6 +78,14 @@ func (x write) byID(r rights, path string, body object) call {
 	return x.putOrRemove(r, path, body)
 }
 
+// query returns the call for a prepared query.
+func (x write) query(body object) call {
+	if x.old.id == "" {
+		return call{mayWriteQueries, http.MethodPost, "/v1/query", body}
+	}
+	return x.byID(mayWriteQueries, "/v1/query", body)
+}
+
 func serverAddress(number int) string {
 	return fmt.Sprintf("10.200.%d.%d:53", number>>8&255, number&255)
 }
@@ -90,6 +98,8 @@ func blockable(name string) string { return "00000000-0000-4000-c000-00000000000
 
 // blocks is the number of blockable tokens.
 const blocks = 3
+
+func allObjectKinds() []*objectKind { return append(objectKinds(), renamedKinds()...) }
 
 func objectKinds() []*objectKind {
 	return []*objectKind{
@@ -119,13 +129,8 @@ func objectKinds() []*objectKind {
 			},
 		},
 		{
-			name: "query", part: "queries", objects: 6, final: true,
-			call: func(x write) call {
-				if x.value == "" {
-					return remove(mayWriteQueries, "/v1/query/"+x.old.id)
-				}
-				return call{mayWriteQueries, http.MethodPost, "/v1/query", object{"Name": x.name, "Service": object{"Service": x.value}}}
-			},
+			name: "query", part: "queries", objects: 6,
+			call: func(x write) call { return x.query(object{"Name": x.name, "Service": object{"Service": x.value}}) },
 			read: func(s *state.State, found func(string, stored)) {
 				_, all := s.Queries().List(nil)
 				for _, q := range all {
@@ -186,10 +191,10 @@ func objectKinds() []*objectKind {
 			},
 		},
 		{
-			name: "token", scope: tokens, part: "tokens", objects: 16, final: true,
+			name: "token", scope: tokens, part: "tokens", objects: 16,
 			call: func(x write) call {
-				if x.value == "" {
-					return remove(mayManageACLs, "/v1/acl/token/"+accessor(x.old.id))
+				if x.old.id != "" {
+					return x.putOrRemove(mayManageACLs, "/v1/acl/token/"+accessor(x.old.id), object{"Description": x.name + " " + x.value})
 				}
 				secret := tokenSecret(x.number)
 				return put(mayManageACLs, "/v1/acl/token", object{"AccessorID": accessor(secret), "SecretID": secret, "Description": x.name + " " + x.value})

@@ -23,12 +23,12 @@ type partialRestore struct {
 	prune, force bool
 }
 
-// covers reports whether the command may take an object back to the backup.
+// covers reports whether the command may take an object of its kind back to the backup, whatever was written.
 func (p partialRestore) covers(e *entry) bool {
 	if e.settled.value == "" {
-		return e.kind.part == p.only && p.prune
+		return p.prune
 	}
-	return e.kind.part == p.only && (e.kind.scope != tokens || p.force)
+	return e.kind.scope != tokens || p.force
 }
 
 // restorePart brings back one kind of object from the last backup.
@@ -39,7 +39,10 @@ func (w *world) restorePart() {
 	var due []*entry // a promotion may drop the command's writes of global objects, so these are local ones
 	w.change(func() {
 		for _, e := range w.ledger.entries {
-			if !p.covers(e) || (e.kind.scope == local && e.dc != m.DC) {
+			if e.kind.part != p.only || (e.kind.scope == local && e.dc != m.DC) {
+				continue
+			}
+			if e.mayRevert = true; !p.covers(e) {
 				continue
 			}
 			e.mayGoBack = true

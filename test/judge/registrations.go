@@ -41,8 +41,16 @@ type registrations struct {
 
 // listing is one definition of a service. The zero value means that the service is not registered.
 type listing struct {
-	Version int // is the port, and is in the tag, the metadata and the notes of the checks
-	Checks  int // how many
+	Version int  // is the port, and is in the tag, the metadata and the notes of the checks
+	Checks  int  // how many
+	Renamed bool // only over HTTP, because the token for an enrolled machine's files allows no other name
+}
+
+func (l listing) service() string {
+	if l.Renamed {
+		return "re" + listedService
+	}
+	return listedService
 }
 
 func (l listing) label() string { return fmt.Sprint("v", l.Version) }
@@ -61,7 +69,7 @@ func (l listing) request(id string) call {
 		checks = append(checks, object{"CheckID": listedCheck(id, n), "TTL": "24h", "Status": "passing", "Notes": l.label()})
 	}
 	return put(mayAll, "/v1/agent/service/register?replace-existing-checks", object{
-		"ID": id, "Name": listedService, "Port": l.Version, "Tags": []string{l.label()}, "Meta": object{"v": l.label()}, "Checks": checks,
+		"ID": id, "Name": l.service(), "Port": l.Version, "Tags": []string{l.label()}, "Meta": object{"v": l.label()}, "Checks": checks,
 	})
 }
 
@@ -138,11 +146,10 @@ func (w *world) readReceipts(m *machine) receipts {
 	return r
 }
 
-// startRegistrations changes the services of every agent until ctx is done. It draws nothing from w.random, so that the saved plans
-// keep their course.
+// startRegistrations changes the services of every agent until ctx is done.
 func (w *world) startRegistrations(ctx context.Context, wg *sync.WaitGroup) {
 	for _, m := range w.machines {
-		r := &registrant{world: w, m: m, random: rand.New(rand.NewPCG(w.opts.Plan.Seed, 1<<32+uint64(m.index)))}
+		r := &registrant{world: w, m: m, random: w.generator(registrationStream, m.index)}
 		wg.Go(func() {
 			for w.rest(ctx, between(r.random, registrationPause/2, registrationPause*3/2)) {
 				r.step(ctx)
@@ -201,7 +208,7 @@ func (r *registrant) next(former listing) listing {
 		return former
 	}
 	r.version++
-	return listing{r.version, r.random.IntN(3)}
+	return listing{Version: r.version, Checks: r.random.IntN(3)}
 }
 
 // request changes a service over HTTP, and may then change the status of its first check. An agent keeps a change that it has
@@ -211,6 +218,9 @@ func (r *registrant) request(ctx context.Context, agent *Agent, id string) {
 	before := r.readReceipts(r.m).of(id)
 	r.mu.Unlock()
 	l := r.next(before[0])
+	if l.Version > 0 && r.version%2 == 0 { // the name may be all that changes
+		l.Renamed = !before[0].Renamed
+	}
 	if !r.keep(agent, id, append(slices.Clone(before), l)) {
 		return
 	}

@@ -121,7 +121,8 @@ func (h holdings) has(id string, l listing) bool {
 	if !exists {
 		return l.Version == 0 && len(got) == 0
 	}
-	return s.Port == l.Version && slices.Equal(s.Tags, []string{l.label()}) && s.Meta["v"] == l.label() && maps.Equal(got, want)
+	labelled := slices.Equal(s.Tags, []string{l.label()}) && s.Meta["v"] == l.label()
+	return s.Service == l.service() && s.Port == l.Version && labelled && maps.Equal(got, want)
 }
 
 // holdings returns what the agent has. It does not ask /v1/agent, which hides entries from a token without rights: for acl.token_ttl,

@@ -23,6 +23,8 @@ const (
 	G12         Promise = "G12"         // replication never destroys the last copy
 	G13         Promise = "G13"         // other name servers disturb only their own names
 	Leftovers   Promise = "leftovers"   // no session outlives its TTL, and no subscription its agent
+	Locks       Promise = "locks"       // no lock has two holders, and a lock ends with its session, its check or its node
+	States      Promise = "states"      // the servers of a datacenter have the same state, which a snapshot keeps whole
 	Revocations Promise = "revocations" // a deleted or blocked token works nowhere, and a revoked machine is locked out
 	Enrolment   Promise = "enrolment"   // an invited machine enrols, is in the catalog and answers
 	Invitations Promise = "invitations" // an invitation for one use never enrols two machines

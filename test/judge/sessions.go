@@ -16,8 +16,9 @@ const (
 	subscriberLimit = 35 * time.Second
 )
 
-// startSessions creates sessions that nobody renews, while the ledger is open and until ctx is done.
+// startSessions creates sessions that nobody renews and sessions for locks, while the ledger is open and until ctx is done.
 func (w *world) startSessions(ctx context.Context, wg *sync.WaitGroup) {
+	w.startContenders(ctx, wg)
 	for dc := range w.layout.datacenters() {
 		w.every(ctx, wg, sessionPause, func(r *rand.Rand) {
 			w.mu.Lock()

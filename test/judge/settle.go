@@ -100,6 +100,7 @@ func (w *world) prepareRound() {
 	if w.layout.Enrolled {
 		w.prepareEnrolment()
 	}
+	w.compareStates()
 	w.backUp()
 	w.change(func() { w.ledger.open = true })
 	w.sleep(1, 4)
@@ -228,7 +229,7 @@ func (w *world) tokensAreRight() error {
 		case e.kind.scope != tokens || e.settled.id == "":
 			continue
 		default:
-			secret, valid = e.settled.id, now == e.settled
+			secret, valid = e.settled.id, now.id == e.settled.id
 		}
 		for _, m := range machines {
 			reply := request(w.t.Context(), m.agent, secret, http.MethodGet, "/v1/acl/token/self?stale", nil)

@@ -80,6 +80,7 @@ func (w *world) startSteering(ctx context.Context, wg *sync.WaitGroup) {
 		unlessPaused(memberPause, c.changeMember)
 		unlessPaused(wrongCheckPause, c.failNearlyAll)
 		unlessPaused(drainPause, c.changeDrains)
+		w.startMoves(ctx, wg, dc)
 	}
 	c := &changer{world: w, ctx: ctx}
 	c.writePolicy(w.random, shop)

@@ -49,6 +49,7 @@ func (w *world) startWorkload(ctx context.Context, wg *sync.WaitGroup) {
 			c.register(w.random, service, 1)
 		}
 		w.every(ctx, wg, changePause, c.step)
+		w.startInstanceRenames(ctx, wg, dc)
 	}
 	w.every(ctx, wg, newServicePause, func(r *rand.Rand) { w.nextService(ctx, r) })
 }
@@ -149,7 +150,10 @@ func externalNode(place int) object {
 }
 
 func (c *changer) register(random *rand.Rand, service string, place int) {
-	id := instanceID(service, place)
+	c.registerAs(random, instanceID(service, place), service, place)
+}
+
+func (c *changer) registerAs(random *rand.Rand, id, service string, place int) {
 	instance := object{
 		"ID": id, "Address": c.newAddress(),
 		"Tags": []string{pick(random, []string{"main", "spare"})}, "Meta": object{"version": pick(random, []string{"v1", "v2", "v2"})},
