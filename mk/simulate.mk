@@ -1,24 +1,21 @@
-# The simulation, and the faults that measure it. CONTRIBUTING.md explains both.
+# The simulation, and the faults that measure it. CONTRIBUTING.md explains both, and their variables.
 
-# Fake time: it takes as long as the processor needs. The agents' disks are in memory where Linux offers that.
-# It takes SEEDS=50 or FOR=1h, from SEED; ROUNDS=10; PLAN=file; LOG=file; SHRINK=1; REPLAY=1 with TRACE=file.
-simulate: ## run whole agents in fake time under random faults (SEEDS=50, ROUNDS=10; more in CONTRIBUTING.md)
-	$(if $(TRACE),$(if $(REPLAY),,$(error TRACE needs REPLAY=1)))
-	$(if $(filter-out 1,$(REPLAY) $(SHRINK)),$(error REPLAY and SHRINK take only 1: leave them out otherwise))
+# The agents' disks are in memory where Linux offers that.
+IN_MEMORY = $(if $(wildcard /dev/shm),TMPDIR=/dev/shm GOTMPDIR=$(or $(GOTMPDIR),$(TMPDIR),/tmp))
+# The default of JOBS is the number of cores here.
+SIMULATION_FLAGS = -go=$(GO) $(if $(SEED),-seed=$(SEED)) $(if $(filter-out file,$(origin JOBS)),-jobs=$(JOBS))
+# The failures of seeds shrink by themselves, and those of a PLAN with SHRINK=1.
+SHRINK_TIME = $(patsubst 1,15m,$(or $(SHRINK),$(if $(PLAN),0,1)))
+
+simulate: ## run whole agents in fake time under random faults (SEEDS=50 or FOR=1h, SEED, PLAN; more in CONTRIBUTING.md)
 	$(if $(filter 0,$(ROUNDS)),$(error ROUNDS must be positive))
-	@mkdir -p build
-	$(if $(REPLAY),$(GO) run ./test/replay $(BUILD)/replay)
-	$(if $(wildcard /dev/shm),TMPDIR=/dev/shm) GOGC=400 $(GO) test -count=1 -v -timeout 0 \
-		$(if $(REPLAY),-overlay $(BUILD)/replay/overlay.json -tags replay -vet=off -run '^TestReplay$$',-run '^TestSimulation$$') ./daemon -args \
-		-sim.seed=$(or $(SEED),1) -sim.seeds=$(or $(SEEDS),$(if $(SEED)$(PLAN)$(REPLAY),1,50)) -sim.for=$(or $(FOR),0) \
-		-sim.rounds=$(or $(ROUNDS),$(if $(FAULTS),$$(($(FAULTS) / 4 + 1)),10)) -sim.out=$(abspath build/plans) \
-		$(if $(PLAN),-sim.plan=$(abspath $(PLAN))) $(if $(LOG),-sim.log=$(abspath $(LOG))) $(if $(SHRINK),-sim.shrink) \
-		$(if $(TRACE),-sim.trace=$(abspath $(TRACE)))
+	@$(IN_MEMORY) $(GO) run ./test/simulate $(SIMULATION_FLAGS) -out=$(BUILD) -plan='$(PLAN)' -patch='$(PATCH)' \
+		-seeds=$(or $(SEEDS),$(if $(SEED)$(PLAN),1,50)) -for=$(or $(FOR),0) -rounds=$(or $(ROUNDS),$(if $(FAULTS),$$(($(FAULTS) / 4 + 1)),0)) \
+		-schedule=$(or $(SCHEDULE),0) -schedules=$(or $(SCHEDULES),1) -threads=$(or $(THREADS),0) $(if $(GUARD),-guard=$(GUARD)) \
+		-shrink=$(SHRINK_TIME) -log='$(LOG)' -trace='$(TRACE)'
 
-# It takes ONLY='name name', LIMIT=10m for each patch, SEED, ROUNDS, and JOBS, whose default here is the number of cores.
 mutate: ## measure which deliberate faults the simulation finds (up to LIMIT=10m for each; ONLY=name)
-	@$(if $(wildcard /dev/shm),TMPDIR=/dev/shm GOTMPDIR=$(or $(GOTMPDIR),$(TMPDIR),/tmp)) $(GO) run ./test/mutate -go=$(GO) \
-		-out=$(BUILD)/mutate -only='$(ONLY)' $(if $(LIMIT),-limit=$(LIMIT)) $(if $(SEED),-seed=$(SEED)) \
-		$(if $(ROUNDS),-rounds=$(ROUNDS)) $(if $(filter-out file,$(origin JOBS)),-jobs=$(JOBS))
+	@$(IN_MEMORY) $(GO) run ./test/mutate $(SIMULATION_FLAGS) -out=$(BUILD)/mutate -only='$(ONLY)' \
+		$(if $(LIMIT),-limit=$(LIMIT)) $(if $(ROUNDS),-rounds=$(ROUNDS))
 
 torture-names: simulate ### another name for simulate

@@ -43,6 +43,7 @@ var (
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{
 		"daemon":       {"cmd/consul", "test/judge"},
+		"test/judge":   {"test/simrun", "test/simulate", "test/mutate"},
 		"test/rig":     {"test/cluster"},
 		"test/memnet":  {"test/judge"},
 		"test/harness": {"test/rig", "test/interop/lab", "test/summary", "test/stubs"},

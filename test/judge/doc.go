@@ -15,9 +15,15 @@
 // replaced and revoked (life.go), its sites are rebuilt (rebuilds.go), and former servers are switched on again (formers.go). Extra
 // machines (asides.go) enrol and are revoked during the faults, and the root is replaced (enrolment.go, enrolment_check.go).
 //
+// Three episodes stage accidents that chance would not reach. One of three servers starts from any earlier image of its machine
+// (images.go). Client agents leave and return while their servers restart (reboots.go). A site misses a new root, and first meets a
+// rebuild from a lost snapshot (missed_root.go).
+//
+// Some writers rename objects and move nodes under running drains (renames.go). Two programs in each datacenter contend for a lock
+// (locks.go, locks_check.go). The states of a datacenter's servers are compared with each other and with a snapshot (states.go).
+//
 // The judge repairs an agent only as the manual tells an operator to (astray.go, rebuilds.go).
 //
-// A plan does not fix the order of goroutines or the agents' own random numbers, so a rare failure may need several runs,
-// or the overlay of test/replay.
-// Shrink removes the steps that a failure does not need.
+// DrawShort starts close to a rare event instead (plan_short.go), and Shrink removes the steps that a failure does not need. Package
+// test/simrun runs a plan under the overlay of test/replay, which also fixes the order of goroutines and the agents' own random numbers.
 package judge

@@ -16,8 +16,13 @@ import (
 
 // Plan is all that a run does. It is data, so that it can be shrunk and kept as a test.
 type Plan struct {
-	About  string `json:",omitempty"` // the fault that a kept plan has found
-	Seed   uint64 // for the network and the workload
+	About string `json:",omitempty"` // the fault that a kept plan has found
+	Seed  uint64 // for the network and the workload
+	// Schedule decides the order of goroutines and the agents' own random numbers in a replay. Run itself does not read it.
+	Schedule uint64 `json:",omitempty"`
+	// Hash is that of the run for which the plan was saved. It was made on Commit, with the deliberate fault Patch.
+	Commit, Patch, Hash string `json:",omitempty"`
+
 	Layout Layout
 	Rounds []Round
 }
@@ -83,10 +88,7 @@ func Draw(seed uint64, rounds int) Plan {
 		}
 	}
 	for i := range rounds {
-		round := Round{Focus: model.Datacenter(r.IntN(len(p.Layout.Servers))), Wide: p.Layout.Steered && i >= rounds*4/5}
-		if large := p.Layout.large(); len(large) > 0 && r.IntN(2) == 0 {
-			round.Focus = pick(r, large)
-		}
+		round := Round{Focus: drawFocus(r, &p.Layout), Wide: p.Layout.Steered && i >= rounds*4/5}
 		if life := weighted(lifeKinds(), &p.Layout); len(life) > 0 && r.IntN(lifeShare(&p.Layout)) == 0 {
 			round.Steps = []Step{{Kind: pick(r, life).name, Seed: r.Uint32()}}
 		} else if len(episodes) > 0 && r.IntN(3) == 0 {
@@ -102,6 +104,14 @@ func Draw(seed uint64, rounds int) Plan {
 		p.Rounds = append(p.Rounds, round)
 	}
 	return p
+}
+
+func drawFocus(r *rand.Rand, l *Layout) model.Datacenter {
+	focus := model.Datacenter(r.IntN(len(l.Servers)))
+	if large := l.large(); len(large) > 0 && r.IntN(2) == 0 {
+		return pick(r, large)
+	}
+	return focus
 }
 
 // lifeShare returns how many rounds there are for each with an episode of lifeKinds.
@@ -189,10 +199,18 @@ func ReadPlan(path string) (p Plan, err error) {
 	return p, nil
 }
 
+// Steps returns the number of steps in all rounds.
+func (p Plan) Steps() (n int) {
+	for _, r := range p.Rounds {
+		n += len(r.Steps)
+	}
+	return n
+}
+
 // String returns the plan as JSON, with a line for each step.
 func (p Plan) String() string {
 	text, _ := json.Marshal(p) // a Plan has only strings, numbers and booleans
-	lines := strings.NewReplacer(`,"Seed":`+fmt.Sprint(p.Seed)+`,"Layout"`, ",\n"+`"Seed":`+fmt.Sprint(p.Seed)+`,"Layout"`,
+	lines := strings.NewReplacer(`","Seed":`+fmt.Sprint(p.Seed)+",", "\",\n"+`"Seed":`+fmt.Sprint(p.Seed)+",", `"Layout"`, "\n"+`"Layout"`,
 		`"Rounds"`, "\n"+`"Rounds"`, `{"Focus"`, "\n  "+`{"Focus"`, `{"Kind"`, "\n    "+`{"Kind"`)
 	return lines.Replace(string(text)) + "\n"
 }

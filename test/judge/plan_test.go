@@ -49,16 +49,35 @@ func TestMostPlansAreEnrolled(t *testing.T) {
 
 func TestShrinkKeepsWhatFails(t *testing.T) {
 	p := Draw(3, 10)
-	p.Rounds[2].Steps = append(p.Rounds[2].Steps, Step{Kind: "first"})
-	p.Rounds[7].Steps = []Step{{Kind: "other", After: 5}, {Kind: "second", After: 7}, {Kind: "other"}}
-	has := func(p Plan, kind string) bool {
-		return slices.ContainsFunc(p.Rounds, func(r Round) bool {
-			return slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Kind == kind })
+	p.Rounds[2].Steps = []Step{{Kind: "flush"}, {Kind: "reload", Seed: 1}, {Kind: "flush"}}
+	p.Rounds[7].Steps = []Step{{Kind: "flush", After: 5}, {Kind: "reload", Seed: 2, After: 7}, {Kind: "flush"}}
+	round := func(p Plan, seed uint32) int {
+		return slices.IndexFunc(p.Rounds, func(r Round) bool {
+			return slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Seed == seed })
 		})
 	}
-	got := Shrink(p, func(p Plan) bool { return has(p, "first") && has(p, "second") })
-	if len(got.Rounds) != 2 || len(got.Rounds[0].Steps) != 1 || !slices.Equal(got.Rounds[1].Steps, []Step{{Kind: "second", After: 12}}) {
+	p.Rounds = p.Rounds[:8]
+	got := Shrink(p, func(p Plan) (Plan, bool) { return p, round(p, 1) >= 0 && round(p, 2) >= 0 })
+	if got.Steps() != 2 || !slices.Equal(got.Rounds[1].Steps, []Step{{Kind: "reload", Seed: 2, After: 12}}) {
 		t.Errorf("the shrunk plan is %s", got)
+	}
+}
+
+func TestShortPlansReachRareEvents(t *testing.T) {
+	reached := map[string]bool{}
+	for seed := range uint64(500) {
+		p := DrawShort(seed)
+		if err := p.check(); err != nil || len(p.Rounds) > 2 {
+			t.Fatalf("%v: %s", err, p)
+		}
+		for _, s := range p.Rounds[len(p.Rounds)-1].Steps {
+			reached[s.Kind] = true
+		}
+	}
+	for _, name := range rareKinds() {
+		if !reached[name] {
+			t.Errorf("no short plan ends with %q", name)
+		}
 	}
 }
 

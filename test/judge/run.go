@@ -5,7 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +14,7 @@ import (
 	"consul.internal/agent"
 	"consul.internal/configs"
 	"consul.internal/daemon"
+	"consul.internal/internal/sleep"
 	"consul.internal/model/trust"
 	"consul.internal/store"
 	"consul.internal/test/judge/model"
@@ -63,25 +64,29 @@ type Options struct {
 	Debug bool
 	// Trace records what is written to the network; optional.
 	Trace *memnet.Trace
+	// Dir is an empty directory for the disks; optional.
+	Dir string
+	// Progress is called once in each fake second.
+	Progress func()
 }
 
 // Result is the outcome of a run.
 type Result struct {
 	Counts   Counts
 	Failures []Failure
-	Rounds   int // how many were begun
+	Rounds   int    // how many were begun
+	Hash     string // of Options.Trace
 }
 
-// Run follows a plan, and judges what happens. It does not fail t, so that a failing plan can be shrunk.
+// Run follows a plan up to the first round with a failure, and judges what happens. It does not fail t.
 func Run(t *testing.T, opts Options) Result {
-	dir, err := os.MkdirTemp("", "simulation")
-	if err != nil {
-		t.Fatal(err)
+	if opts.Dir == "" {
+		opts.Dir = t.TempDir()
 	}
-	defer os.RemoveAll(dir)
 	var w *world
 	left := inFakeTime(t, func(t *testing.T) {
-		w = newWorld(t, opts, dir)
+		w = newWorld(t, opts, opts.Dir)
+		defer reportProgress(opts.Progress)()
 		defer w.close()
 		var running sync.WaitGroup
 		running.Go(w.run) // a goroutine of its own, which abort can end
@@ -94,7 +99,34 @@ func Run(t *testing.T, opts Options) Result {
 	c := w.counts
 	c.Seeds, c.Time, c.Forms, c.Rules = 1, w.ended, forms(w.record.Answers), verdict.Judged
 	c.Exempted = sum(c.Exempted, verdict.Exempted)
-	return Result{c, append(w.wrongAnswers(verdict), w.failures...), w.rounds}
+	result := Result{Counts: c, Failures: append(w.wrongAnswers(verdict), w.failures...), Rounds: w.rounds}
+	if opts.Trace != nil {
+		result.Hash = opts.Trace.String()
+	}
+	return result
+}
+
+// reportProgress calls report once a second until stop is called.
+func reportProgress(report func()) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var reporting sync.WaitGroup
+	reporting.Go(func() {
+		for sleep.For(ctx, time.Second) {
+			report()
+		}
+	})
+	return func() {
+		cancel()
+		reporting.Wait()
+	}
+}
+
+// hasFailed reports whether a promise is broken so far. It leaves out the latest answers, whose truth may not be recorded yet.
+func (w *world) hasFailed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	recorded := func(v model.Violation) bool { return v.Answer.Done < w.now()-time.Second }
+	return len(w.failures) > 0 || slices.ContainsFunc(model.Judge(&w.record).Violations, recorded)
 }
 
 func (w *world) run() {
@@ -132,7 +164,9 @@ func (w *world) run() {
 		}
 		w.play(round)
 		w.random = rand.New(rand.NewPCG(w.opts.Plan.Seed, uint64(len(round.Steps))))
-		w.settle()
+		if w.settle(); w.hasFailed() {
+			return
+		}
 	}
 	w.registerWithoutServerPort()
 	w.closeLedger()

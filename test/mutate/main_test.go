@@ -9,34 +9,33 @@ import (
 	"time"
 )
 
-// fakeGo is a go command. It fails if the overlay has the word "typo", and otherwise builds a simulation in which the patch makes
-// seed 1 crash and seed 3 break a promise.
+// fakeGo is a go command that cannot replay. It fails if the overlay has the word "typo", and otherwise builds fakeSimulation, which
+// knows whether it is patched.
 const fakeGo = `#!/bin/sh
-overlay=${4#-overlay=}
-if [ -z "$overlay" ]; then
-	mkdir -p "$(dirname "$6")"
-	printf '#!/bin/sh\ntest -f "${6#-sim.plan=}"\n' >"$6"
-elif grep -q typo "$(dirname "$overlay")"/*.txt; then
-	exit 1
-else
-	cp simulation "$6"
-fi
-chmod +x "$6"
+test "$1" = test || exit 1
+texts=$(cat "$(dirname "$6")"/*.txt)
+test "$texts" != typo || exit 1
+sed "s/PATCHED/$texts/" simulation >"$4"
+chmod +x "$4"
 `
 
+// fakeSimulation crashes at seed 1 and breaks a promise at seed 3 if it is patched.
 const fakeSimulation = `#!/bin/sh
-case $4 in
-*=1) kill -KILL $$ ;;
-*=3) echo plan >"${5#-sim.out=}/3.json"; printf 'R1\none primary\n' >"${5#-sim.out=}/3.broken"; exit 1 ;;
+dir=${2#-sim.dir=}
+read -r plan <"$dir/plan.json"
+case PATCHED$plan in
+wrong*:1,*) printf 'panic: oops\nconsul.internal/store.f()\n'; exit 2 ;;
+wrong*:3,*) echo '{"Rounds":1,"Failures":[{"Promise":"R1"},{"Promise":"one primary"}]}' >"$dir/result.json" ;;
+*) echo '{"Rounds":1}' >"$dir/result.json" ;;
 esac
 `
 
 func TestRun(t *testing.T) {
 	t.Chdir(t.TempDir())
-	const diff = "--- a/daemon/f\n+++ b/daemon/f\n@@\n-right\n"
+	const patch = "Area: store\nFault: It is wrong.\nPromises: G5, one primary\n\n--- a/daemon/f\n+++ b/daemon/f\n@@\n-right\n"
 	for file, text := range map[string]string{
 		"go": fakeGo, "simulation": fakeSimulation, "daemon/f": "right\n",
-		"patches/a.patch": header + diff + "+typo\n", "patches/b.patch": header + diff + "+wrong\n", "patches/c.patch": "left out",
+		"patches/a.patch": patch + "+typo\n", "patches/b.patch": patch + "+wrong\n", "patches/c.patch": "left out",
 	} {
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			t.Fatal(err)
@@ -54,8 +53,10 @@ func TestRun(t *testing.T) {
 	if !want.MatchString(table.String()) {
 		t.Errorf("got the table\n%s\nwant %s", &table, want)
 	}
-	if want := "b: seed 1 does not count: it ends without a verdict"; !strings.HasPrefix(notes.String(), want) {
-		t.Errorf("got the notes %q, want %q", &notes, want)
+	for _, want := range []string{"replay is off", "b: seed 1 does not count: it breaks no crash", "make simulate PLAN=out/b/3.json PATCH=b"} {
+		if !strings.Contains(notes.String(), want) {
+			t.Errorf("got the notes %q, want %q", &notes, want)
+		}
 	}
 	o.only = "d"
 	if err := o.run(t.Context(), &table, &notes); err == nil || !strings.Contains(err.Error(), "the names are: a b c") {

@@ -12,7 +12,7 @@ import (
 // outcome is the result of one run of the simulation. The zero value means that the run has passed.
 type outcome struct {
 	broken []string // the promises that the judge has named
-	err    error    // the run ended without a verdict, such as by a crash
+	err    error    // the run has no verdict
 }
 
 func (o outcome) passed() bool { return len(o.broken) == 0 && o.err == nil }

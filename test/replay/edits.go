@@ -1,4 +1,4 @@
-package main
+package replay
 
 // release is the release of Go that the edits and runtime.go.txt were written for.
 const release = "go1.26"
@@ -22,31 +22,44 @@ const keyHash = `
 func keyHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr
 `
 
-// tick declares replayTick in another package.
+// tick declares replayTick in package sync.
 const tick = `
 //go:linkname tick runtime.replayTick
-func tick()
+func tick(pc uintptr)
 `
+
+// ticking returns an edit with which a method of package sync tells replayTick who locks.
+func ticking(file, signature string) edit {
+	return edit{file, 1, signature + " {\n", "//go:noinline\n" + signature + " {\ntick(sys.GetCallerPC())\n"}
+}
 
 // edits remove the sources of chance. They call the functions in runtime.go.txt.
 var edits = []edit{
 	// One seeded stream decides between the cases of a select and between timers that are due together.
-	// It also serves math/rand and maphash.
+	// It also serves math/rand, maphash and the names of temporary files.
 	{"runtime/select.go", 1, "cheaprandn(uint32(norder + 1))", "replayRand() % uint64(norder+1)"},
 	{"runtime/time.go", 1, "t.rand = cheaprand()", "t.rand = uint32(replayRand())"},
 	{"math/rand/rand.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
 	{"math/rand/v2/rand.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
 	{"hash/maphash/maphash_runtime.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
+	{"os/tempfile.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
+
+	// A select starts its timers and joins its channels in the order of their locks, which must not be that of their addresses.
+	{"runtime/select.go", 1, "\t\tlockorder[j] = o\n\t}\n", "\t\tlockorder[j] = o\n\t}\nreplayLockOrder(scases, pollorder, lockorder)\n"},
 
 	// Real time decides nothing: no preemption, no scavenger, no starving mutex, and collections by the fake clock.
 	prepend("runtime/proc.go", "func retake(now int64) uint32", "if replay.on.Load() { return 0 }"),
 	prepend("runtime/mgcscavenge.go", "func (s *scavengerState) wake()", "if replay.on.Load() { return }"),
 	prepend("runtime/sema.go", "func internal_sync_nanotime() int64", "if replay.on.Load() { return 1 }"),
+	prepend("runtime/mheap.go", "func runtime_debug_freeOSMemory()", "if replay.on.Load() { return }"),
 	{"runtime/synctest.go", 1, "bubble.now = next\n", "bubble.now = next\nreplayIdle(bubble)\n"},
 
-	// A count of locks takes the place of the time slice.
-	prepend("internal/sync/mutex.go", "func (m *Mutex) Lock()", "tick()"),
-	{"internal/sync/runtime.go", 1, "func runtime_nanotime() int64\n", "func runtime_nanotime() int64\n" + tick},
+	// Goroutines yield at locks instead of at the end of a time slice.
+	ticking("sync/mutex.go", "func (m *Mutex) Lock()"),
+	ticking("sync/rwmutex.go", "func (rw *RWMutex) Lock()"),
+	ticking("sync/rwmutex.go", "func (rw *RWMutex) RLock()"),
+	{"sync/mutex.go", 1, "isync \"internal/sync\"\n)\n", "isync \"internal/sync\"\n\"internal/runtime/sys\"\n_ \"unsafe\"\n)\n" + tick},
+	{"sync/rwmutex.go", 1, "import (\n", "import (\n\"internal/runtime/sys\"\n"},
 
 	// The order of a map or a sync.Map depends neither on the process nor on addresses.
 	{"runtime/alg.go", 2, "bootstrapRand()", "replayRand()"},

@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"flag"
 	"fmt"
+	"io"
+	"log"
 	"math/rand/v2"
 	"runtime"
 	"sync"
@@ -12,7 +14,10 @@ import (
 	"time"
 )
 
-var seed = flag.Uint64("seed", 1, "")
+var (
+	seed  = flag.Uint64("seed", 1, "")
+	noise = flag.Int("noise", 0, "varies what must not matter: addresses, and the locks of the standard library")
+)
 
 // TestChance prints a hash of what timers, selects, math/rand and maps have decided.
 func TestChance(t *testing.T) {
@@ -42,7 +47,41 @@ func TestChance(t *testing.T) {
 			})
 		}
 		all.Wait()
+		for i := range 50 {
+			all.Go(func() { // a select with two timers, in either order of their addresses
+				a, b := time.NewTimer(time.Hour), time.NewTimer(time.Hour)
+				if *noise>>(i%2)&1 == 1 {
+					a, b = b, a
+				}
+				a.Reset(time.Second)
+				b.Reset(time.Minute)
+				select {
+				case <-a.C:
+				case <-b.C:
+				}
+				fmt.Fprintln(sum, i)
+			})
+		}
+		all.Wait()
 		var mu sync.Mutex
+		count, logger := 0, log.New(io.MultiWriter(), "", 0)
+		for i := range 1000 {
+			all.Go(func() { // a race that only a yield between the two locks shows
+				mu.Lock()
+				seen := count
+				mu.Unlock()
+				for range *noise {
+					logger.Print(i)
+				}
+				mu.Lock()
+				count = seen + 1
+				mu.Unlock()
+				fmt.Fprintln(sum, i, seen)
+			})
+		}
+		if all.Wait(); count < 1000 {
+			fmt.Println("lost an update")
+		}
 		done := false
 		all.Go(func() {
 			mu.Lock()

@@ -1,31 +1,31 @@
-package main
+package replay
 
 import (
+	"fmt"
 	"go/parser"
 	"go/token"
-	"go/version"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"consul.internal/test/harness"
 )
 
-// TestEditsFit writes the overlay for the installed release of Go, and parses its files. It compiles nothing, so CI runs it.
+func installed(t *testing.T) Overlay {
+	t.Helper()
+	overlay, err := For(t.Context(), "go")
+	if err != nil {
+		harness.Unavailable(t, "%v", err)
+	}
+	return overlay
+}
+
+// TestEditsFit makes the overlay for the installed release of Go, and parses its files.
 func TestEditsFit(t *testing.T) {
-	dir := t.TempDir()
-	if err := run([]string{dir}); err != nil {
-		t.Fatal(err)
-	}
-	files, err := filepath.Glob(filepath.Join(dir, "*.go.txt"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("the overlay has the files %v: %v", files, err)
-	}
-	for _, file := range files {
-		if _, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution); err != nil {
+	for path, text := range installed(t) {
+		if _, err := parser.ParseFile(token.NewFileSet(), path, text, parser.SkipObjectResolution); err != nil {
 			t.Errorf("an edit has broken the syntax: %v", err)
 		}
 	}
@@ -51,14 +51,10 @@ func TestMisfit(t *testing.T) {
 
 // TestSeedDecides runs testdata/chance with the overlay.
 func TestSeedDecides(t *testing.T) {
-	const why = "compiles the standard library again"
-	harness.NotInCI(t, why)
-	harness.Long(t, why)
-	if version.Lang(runtime.Version()) != release {
-		t.Skipf("the overlay was written for %s", release)
-	}
+	harness.Long(t, "compiles the standard library again")
 	dir := t.TempDir()
-	if err := run([]string{dir}); err != nil {
+	overlay, err := installed(t).Write(dir)
+	if err != nil {
 		t.Fatal(err)
 	}
 	output := func(name string, args ...string) string {
@@ -69,14 +65,19 @@ func TestSeedDecides(t *testing.T) {
 		return string(out)
 	}
 	program := filepath.Join(dir, "chance")
-	output("go", "test", "-c", "-vet=off", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program, "./testdata/chance")
-	first := output(program, "-seed=1")
-	for range 20 {
-		if again := output(program, "-seed=1"); again != first {
-			t.Fatalf("one seed gave %q and %q", first, again)
+	output("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", program, "./testdata/chance")
+	hashes, races := map[string]bool{}, 0
+	for seed := range 8 {
+		first := output(program, fmt.Sprint("-seed=", seed))
+		for i := range 4 {
+			if again := output(program, fmt.Sprint("-seed=", seed), fmt.Sprint("-noise=", i)); again != first {
+				t.Fatalf("seed %d gave %q and %q", seed, first, again)
+			}
 		}
+		hashes[first] = true
+		races += strings.Count(first, "lost an update")
 	}
-	if output(program, "-seed=2") == first {
-		t.Errorf("two seeds gave %q", first)
+	if len(hashes) != 8 || races == 0 {
+		t.Errorf("eight seeds gave %d results, and %d of them met the race", len(hashes), races)
 	}
 }

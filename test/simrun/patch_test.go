@@ -1,4 +1,4 @@
-package main
+package simrun
 
 import (
 	"go/ast"
@@ -36,7 +36,7 @@ func constants(t *testing.T, file, typeName string) (values []string) {
 
 // TestPatches checks that each patch still applies, and names promises that the judge knows.
 func TestPatches(t *testing.T) {
-	patches, err := readPatches("patches", nil)
+	patches, err := ReadPatches(filepath.Join(root, Patches), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,15 +48,15 @@ func TestPatches(t *testing.T) {
 		}
 		for file, text := range files {
 			if _, err := parser.ParseFile(token.NewFileSet(), file, text, 0); err != nil {
-				t.Errorf("patch %s: %v", p.name, err)
+				t.Errorf("patch %s: %v", p.Name, err)
 			}
 			if strings.HasPrefix(file, "test/") || strings.HasSuffix(file, "_test.go") {
-				t.Errorf("patch %s changes %s, want only files of the product", p.name, file)
+				t.Errorf("patch %s changes %s, want only files of the product", p.Name, file)
 			}
 		}
-		for _, promise := range p.promises {
+		for _, promise := range p.Promises {
 			if !slices.Contains(known, promise) {
-				t.Errorf("patch %s names the promise %q, want one of %q", p.name, promise, known)
+				t.Errorf("patch %s names the promise %q, want one of %q", p.Name, promise, known)
 			}
 		}
 	}

@@ -1,33 +1,37 @@
-package main
+package simrun
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"consul.internal/test/replay"
 )
 
-// patch is a deliberate fault. Its file has a header, an empty line and a unified diff:
+// Patches is the directory of the deliberate faults.
+const Patches = "test/mutate/patches"
+
+// Patch is a deliberate fault. Its file has a header, an empty line and a unified diff:
 //
 //	Area: store
 //	Fault: Snapshots leave out the table of prepared queries.
 //	Promises: G5
-type patch struct {
-	name     string
-	area     string
+type Patch struct {
+	Name     string
+	Area     string
 	fault    string
-	promises []string
+	Promises []string
 	hunks    []hunk
 }
 
 // hunk replaces whole lines of a file. It has no line numbers, so that it fits for as long as its own lines do not change.
 type hunk struct{ file, old, new string }
 
-// readPatches returns the patches in dir that have the given names, or all if there are no names.
-func readPatches(dir string, names []string) ([]patch, error) {
+// ReadPatches returns the patches in dir that have the given names, or all if there are no names.
+func ReadPatches(dir string, names []string) ([]Patch, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.patch"))
 	if err != nil || len(files) == 0 {
 		return nil, errors.Join(fmt.Errorf("%s has no patches: run the command in the root of the repository", dir), err)
@@ -39,7 +43,7 @@ func readPatches(dir string, names []string) ([]patch, error) {
 	if len(names) == 0 {
 		names = known
 	}
-	var all []patch
+	var all []Patch
 	for _, name := range names {
 		if !slices.Contains(known, name) {
 			return nil, fmt.Errorf("there is no patch %q; the names are: %s", name, strings.Join(known, " "))
@@ -57,20 +61,20 @@ func readPatches(dir string, names []string) ([]patch, error) {
 	return all, nil
 }
 
-func parsePatch(name, text string) (p patch, err error) {
-	p.name = name
+func parsePatch(name, text string) (p Patch, err error) {
+	p.Name = name
 	header, diff, _ := strings.Cut(text, "\n\n")
 	for line := range strings.SplitSeq(header, "\n") {
 		switch key, value, _ := strings.Cut(line, ": "); key {
 		case "Area":
-			p.area = value
+			p.Area = value
 		case "Fault":
 			p.fault = value
 		case "Promises":
-			p.promises = strings.Split(value, ", ")
+			p.Promises = strings.Split(value, ", ")
 		}
 	}
-	if p.area == "" || p.fault == "" || len(p.promises) == 0 {
+	if p.Area == "" || p.fault == "" || len(p.Promises) == 0 {
 		return p, errors.New("the header needs the lines Area, Fault and Promises, and then an empty line")
 	}
 	p.hunks, err = parseDiff(diff)
@@ -107,46 +111,23 @@ func parseDiff(diff string) (hunks []hunk, _ error) {
 }
 
 // apply returns the patched contents of the files below root, by their paths. It changes no file.
-func (p patch) apply(root string) (map[string]string, error) {
-	files := map[string]string{}
+func (p Patch) apply(root string) (replay.Overlay, error) {
+	files := replay.Overlay{}
 	for _, h := range p.hunks {
 		text, ok := files[h.file]
 		if !ok {
 			data, err := os.ReadFile(filepath.Join(root, h.file))
 			if err != nil {
-				return nil, fmt.Errorf("patch %s no longer applies: %w", p.name, err)
+				return nil, fmt.Errorf("patch %s no longer applies: %w", p.Name, err)
 			}
 			text = string(data)
 		}
 		text = "\n" + text // a hunk begins at the start of a line
 		if n := strings.Count(text, "\n"+h.old); n != 1 {
 			return nil, fmt.Errorf("patch %s no longer applies: %s has these lines %d times instead of once; write the same fault again:\n%s",
-				p.name, h.file, n, h.old)
+				p.Name, h.file, n, h.old)
 		}
 		files[h.file] = strings.Replace(text, "\n"+h.old, "\n"+h.new, 1)[1:]
 	}
 	return files, nil
-}
-
-// writeOverlay writes the patched files into dir, and returns the file for the flag -overlay of a go command that runs in root.
-func (p patch) writeOverlay(root, dir string) (string, error) {
-	files, err := p.apply(root)
-	if err != nil {
-		return "", err
-	}
-	overlay := struct{ Replace map[string]string }{map[string]string{}}
-	for file, text := range files {
-		// The suffix keeps the copy out of "./...".
-		patched := filepath.Join(dir, strings.ReplaceAll(file, "/", "_")+".txt")
-		if err := os.WriteFile(patched, []byte(text), 0o644); err != nil {
-			return "", err
-		}
-		overlay.Replace[file] = patched
-	}
-	data, err := json.Marshal(overlay)
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(dir, "overlay.json")
-	return path, os.WriteFile(path, data, 0o644)
 }
