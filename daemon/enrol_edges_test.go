@@ -73,8 +73,8 @@ func TestEnrolmentRefusesStrangers(t *testing.T) {
 		f.enrol("a", trust.Client, "fra")
 		own, code := f.identity("a"), f.invite("fra1", rpc.InviteRequest{})
 		for _, token := range append(own.Secrets().All(), "") {
-			for _, line := range []string{"invite", "cancel/" + code.ID(), "revoke", "replace-root"} {
-				_, err := f.request("a", token, "PUT /v1/enrolment/"+line, `{"Node": "a"}`)
+			for line, body := range map[string]string{"invite": `{"Node": "a"}`, "cancel/" + code.ID(): "", "revoke": `{"Node": "a"}`, "replace-root": ""} {
+				_, err := f.request("a", token, "PUT /v1/enrolment/"+line, body)
 				f.wantRefusal(err, "lacks permission")
 			}
 		}
