@@ -7,7 +7,7 @@ SIMULATION_FLAGS = -go=$(GO) $(if $(SEED),-seed=$(SEED)) $(if $(filter-out file,
 # The failures of seeds shrink by themselves, and those of a PLAN with SHRINK=1.
 SHRINK_TIME = $(patsubst 1,15m,$(or $(SHRINK),$(if $(PLAN),0,1)))
 
-simulate: ## run whole agents in fake time under random faults (SEEDS=50 or FOR=1h, SEED, PLAN; more in CONTRIBUTING.md)
+simulate: ## run whole agents in fake time under random faults (SEEDS=50 or FOR=1h; more in CONTRIBUTING.md)
 	$(if $(filter 0,$(ROUNDS)),$(error ROUNDS must be positive))
 	@$(IN_MEMORY) $(GO) run ./test/simulate $(SIMULATION_FLAGS) -out=$(BUILD) -plan='$(PLAN)' -patch='$(PATCH)' \
 		-seeds=$(or $(SEEDS),$(if $(SEED)$(PLAN),1,50)) -for=$(or $(FOR),0) -rounds=$(or $(ROUNDS),$(if $(FAULTS),$$(($(FAULTS) / 4 + 1)),0)) \
