@@ -21,6 +21,8 @@ type Input struct {
 	// CheckOnly downgrades problems with this machine's network to warnings, since the
 	// configuration may be intended for a different machine.
 	CheckOnly bool
+	// LocalOnly refuses the namespace, partition or peer of a service, for a command that would act on the local one.
+	LocalOnly bool
 
 	values []*flagValue
 }

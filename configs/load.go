@@ -335,6 +335,9 @@ func (l *loader) idle(name string, field reflect.StructField, key hclconf.Field)
 	switch {
 	case why == "" && later == "", always == "any", always == "true" && key.Value.Bool, always == "" && asksNothing(key.Value):
 		return
+	case later == "enterprise" && l.in.LocalOnly && strings.HasPrefix(name, "service"):
+		l.errs = append(l.errs, fmt.Errorf("%s: %s is a Consul Enterprise feature: remove it to act on the local object", hclconf.Place(key.KeyRange), name))
+		return
 	case why != "":
 	case later == "enterprise":
 		why = "it configures a Consul Enterprise feature"

@@ -2,7 +2,7 @@ package httpapi
 
 import (
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 )
 
 // The decoder of package definition refuses unknown fields, namespaces and partitions in a registration at the agent. The types in

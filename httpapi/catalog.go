@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/internal/shape"
 	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"

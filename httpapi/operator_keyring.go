@@ -8,8 +8,8 @@ import (
 	"strconv"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/fields"
 	"consul.internal/rpc"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/model/query"
 )
 

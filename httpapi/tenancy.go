@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 )
 
 // tenancies are the parameters and headers that select a namespace, partition, peer or

@@ -2,7 +2,7 @@ package acl
 
 import (
 	"consul.internal/acl"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 )
 
 // The types in this file describe the bodies of writes for package fields. They add what replies and clients have beyond our model.

@@ -5,7 +5,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/internal/shape"
 	"consul.internal/rpc"
 )

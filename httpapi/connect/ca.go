@@ -8,7 +8,7 @@ import (
 
 	"consul.internal/federation"
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/mesh/leaf"
 	"consul.internal/model/ca"
 	"consul.internal/rpc"

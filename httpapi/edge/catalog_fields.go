@@ -1,7 +1,7 @@
 package edge
 
 import (
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/model/catalog"
 )
 

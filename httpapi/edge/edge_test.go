@@ -148,14 +148,6 @@ func TestBool(t *testing.T) {
 	}
 }
 
-// held is a body that is in memory already.
-type held struct {
-	io.ReadCloser
-	b []byte
-}
-
-func (h held) Bytes() []byte { return h.b }
-
 func TestBodyAndDecode(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
@@ -196,7 +188,7 @@ func TestBodyAndDecode(t *testing.T) {
 		})
 	}
 	r := httptest.NewRequest("PUT", "/", nil)
-	r.Body = held{b: []byte("here")}
+	r.Body = BufferedBody([]byte("here"))
 	if b, err := Body(r); string(b) != "here" || err != nil {
 		t.Errorf("a body in memory: %q %v", b, err)
 	}

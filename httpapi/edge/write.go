@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/internal/hclconf"
 )
 

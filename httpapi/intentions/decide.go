@@ -11,8 +11,8 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/fields"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-uuid"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
 )

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
+	"consul.internal/internal/fields"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"

@@ -9,8 +9,8 @@ import (
 	"strconv"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/fields"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/model/kv"

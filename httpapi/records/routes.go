@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/httpapi/fields"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/fields"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 )

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fields"
 	"consul.internal/internal/shape"
 )
 
@@ -42,6 +43,9 @@ func checkAddress(r *http.Request, q url.Values) error {
 
 // readForm parses the request body into r.PostForm, and enforces the size limits for forms.
 func readForm(r *http.Request) error {
+	if edge.Target(r).Datacenter != "" {
+		return edge.BadRequest("a form acts on the datacenter in its path; leave out ?dc and ?datacenter")
+	}
 	body, err := edge.Body(r)
 	if err != nil {
 		return err
@@ -67,6 +71,9 @@ func readForm(r *http.Request) error {
 	}
 	size := -len(r.PostForm.Get("value"))
 	for name, values := range r.PostForm {
+		if fields.MeansDryRun(name) {
+			return edge.BadRequest("a form has no dry run, so nothing was done; use the command or the HTTP API")
+		}
 		for _, v := range values {
 			size += len(name) + len(v)
 		}

@@ -55,7 +55,7 @@ func (c *Command) parseFlag(words []string) (rest []string, _ error) {
 		value, length = words[1], 2
 		next, _, hasValue := splitFlag(value)
 		if strings.HasPrefix(value, "-") && (c.flagSpelled(next) != "" || (hasValue && c.mistypedFlag(value) != "")) { // -reason $UNSET -dry-run
-			return nil, c.refuse("-%[1]s has no value, because the flag -%[2]s follows it: give it a value, or write -%[1]s=-%[2]s", name, next)
+			return nil, c.refuse("-%[1]s has no value, because the flag -%[2]s follows it: give it a value, or join the two with =", name, next)
 		}
 	}
 	c.given[name] = append(c.given[name], value)

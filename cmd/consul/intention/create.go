@@ -1,6 +1,7 @@
 package intention
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/dryrun"
+	"consul.internal/internal/fields"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/intention"
 )
@@ -125,7 +127,8 @@ func fromFiles(paths []string) ([]*api.Intention, error) {
 			return nil, err
 		}
 		i := new(api.Intention)
-		if err := json.Unmarshal(text, i); err != nil {
+		_, unknown := fields.Of[api.Intention](fields.Refuse).Check(text) // the agent would not see an unknown field
+		if err := cmp.Or(json.Unmarshal(text, i), unknown); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		all = append(all, i)

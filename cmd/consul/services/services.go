@@ -14,6 +14,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/dryrun"
 	"consul.internal/configs"
+	"consul.internal/internal/fields"
 	"consul.internal/model/definition"
 	"consul.internal/model/preview"
 )
@@ -140,7 +141,7 @@ func taggedAddresses(in command.Map) (map[string]api.ServiceAddress, error) {
 // fileServices reads service definition files and validates them as the agent does. It sets
 // Dev and CheckOnly to skip validating settings that only a running agent needs.
 func fileServices(files []string) (*definition.Set, error) {
-	settings, _, err := configs.Resolve(&configs.Input{Files: files, Dev: true, CheckOnly: true}, configs.SystemHost())
+	settings, _, err := configs.Resolve(&configs.Input{Files: files, Dev: true, CheckOnly: true, LocalOnly: true}, configs.SystemHost())
 	if err != nil {
 		return nil, fmt.Errorf("Error: %w", err)
 	}
@@ -222,6 +223,11 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 	return c
 }
 
+// proxyFields describes where the API client's type would drop a field that the agent refuses.
+type proxyFields struct {
+	Upstreams []api.Upstream `unknown:"refuse"`
+}
+
 // registration converts a service definition from a file to the API client's type.
 func registration(d *definition.Service) (*api.AgentServiceRegistration, error) {
 	reg := &api.AgentServiceRegistration{
@@ -263,7 +269,8 @@ func registration(d *definition.Service) (*api.AgentServiceRegistration, error) 
 		if err != nil {
 			return nil, err
 		}
-		if err := json.Unmarshal(raw, &reg.Proxy); err != nil {
+		_, unknown := fields.Of[proxyFields](fields.Decoded).Check(raw)
+		if err := cmp.Or(json.Unmarshal(raw, &reg.Proxy), unknown); err != nil {
 			return nil, fmt.Errorf("service %q: proxy: %w", d.Name, err)
 		}
 	}

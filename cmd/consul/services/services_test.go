@@ -2,6 +2,7 @@ package services
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -84,5 +85,21 @@ func TestTaggedAddresses(t *testing.T) {
 	}
 	if _, err := taggedAddresses(command.Map{"wan": "h:99999"}); err == nil {
 		t.Error("port 99999 was taken")
+	}
+}
+
+func TestFileWithLimitThatWouldBeDropped(t *testing.T) {
+	const upstream = `connect { sidecar_service { proxy { upstreams = [{ destination_name = "db", local_bind_port = 1, %s = "ams" }] } } }`
+	for more, want := range map[string]string{
+		`namespace = "team"`: "namespace", `partition = "p"`: "partition", fmt.Sprintf(upstream, "datacentre"): `"Datacenter"`,
+		`namespace = "default"`: "", fmt.Sprintf(upstream, "datacenter"): "",
+	} {
+		file := filepath.Join(t.TempDir(), "a.hcl")
+		if err := os.WriteFile(file, []byte("service {\nname = \"web\"\nport = 80\n"+more+"\n}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := fileRegistrations([]string{file}); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: got %v, want an error with %s", more, err, want)
+		}
 	}
 }

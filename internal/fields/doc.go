@@ -1,4 +1,4 @@
-// Package fields finds the parts of a JSON request body that its handler would drop.
+// Package fields finds the parts of a JSON document, such as the body of a request, that its handler would drop.
 //
 // A Go struct describes the body, as it does for encoding/json. Each object in it is a Place, whose Rule says what happens to an
 // unknown field. An object inherits the rule of its parent, unless its field has one of these tags:
