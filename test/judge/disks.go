@@ -1,9 +1,7 @@
 package judge
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -26,23 +24,6 @@ func (w *world) onDisk(err error) {
 	if err != nil {
 		w.abort(Simulation, "could not change a disk: %v", err)
 	}
-}
-
-// copyDisk copies a directory with its modes and times. The deadline of a TTL check is the time of a file.
-func copyDisk(from, to string) error {
-	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-		return err
-	}
-	return fs.WalkDir(os.DirFS(from), ".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		info, err := d.Info()
-		if err != nil {
-			return err
-		}
-		return errors.Join(os.Chmod(filepath.Join(to, path), info.Mode()), os.Chtimes(filepath.Join(to, path), time.Time{}, info.ModTime()))
-	})
 }
 
 // crashed silences a machine, and keeps its disk as it is at that instant. The agent returns before its program does.
