@@ -43,8 +43,8 @@ func TestQueryExplained(t *testing.T) {
 		}
 	}
 	for body, want := range map[string]string{
-		`{"Servce":{"Service":"web"}}`:                `to query: unknown field "Servce"`,
-		`{"Service":{"servce":"web"}}`:                `to query: unknown field "servce"`,
+		`{"Servce":{"Service":"web"}}`:                `unknown field "Servce"; the nearest known field is "Service"`,
+		`{"Service":{"servce":"web"}}`:                `unknown field "servce" in Service; the nearest known field is "Service"`,
 		`{"Session":"","Service":{"ServiceMeta":{}}}`: "to query)",
 	} {
 		if _, err := n.client.Raw().Write("/v1/query/"+id, json.RawMessage(body), nil, nil); err == nil || !strings.Contains(err.Error(), want) {

@@ -46,18 +46,18 @@ func TestStatusOfEmptiedZone(t *testing.T) {
 		write := func(verb, kind, data string) {
 			var changes []string
 			for i := range 12 {
-				changes = append(changes, fmt.Sprintf(`{"Verb": %q, "Name": "h%d.corp.example", "Type": %q, "Data": [%s]}`, verb, i, kind, data))
+				changes = append(changes, fmt.Sprintf(`{"Verb": %q, "Name": "h%d.corp.example", "Type": %q, "Data": %s}`, verb, i, kind, data))
 			}
 			f.must("app1", "PUT /v1/dns/records", `{"Changes": [`+strings.Join(changes, ",")+`]}`)
 			f.wait(time.Second)
 		}
 		f.must("app1", "PUT /v1/dns/zones/corp.example", `{}`)
-		write("set", "A", `"10.0.0.1"`)
-		write("set", "AAAA", `"fd00::1"`)
+		write("set", "A", `["10.0.0.1"]`)
+		write("set", "AAAA", `["fd00::1"]`)
 		began := time.Now().UTC().Format("2006-01-02T15:04:05")
-		write("delete", "A", "")
+		write("delete", "A", "null")
 		f.wantStatus("app2", "", situation.Healthy)
-		write("delete", "AAAA", "")
+		write("delete", "AAAA", "null")
 		f.wantStatusAs("app2", f.root, "", situation.Degraded, "12 names of the DNS zone corp.example were removed",
 			"also reverts the records that the same author has added", `"Next":"consul undo -zone=corp.example -token-id=`, " -since="+began)
 		f.wantStatus("app2", "", situation.Degraded, "acl:read")
@@ -172,20 +172,20 @@ func TestStatusRepairsOriginalNamesFirst(t *testing.T) {
 		write := func(verb, data string, from, to int) {
 			var changes []string
 			for i := from; i <= to; i++ {
-				changes = append(changes, fmt.Sprintf(`{"Verb": %q, "Name": "h%d.corp.example", "Type": "A", "Data": [%s]}`, verb, i, data))
+				changes = append(changes, fmt.Sprintf(`{"Verb": %q, "Name": "h%d.corp.example", "Type": "A", "Data": %s}`, verb, i, data))
 			}
 			f.must("app1", "PUT /v1/dns/records", `{"Changes": [`+strings.Join(changes, ",")+`]}`)
 			f.wait(2 * time.Second)
 		}
 		f.must("app1", "PUT /v1/dns/zones/corp.example", `{}`)
-		write("set", `"10.0.0.1"`, 1, 10)
+		write("set", `["10.0.0.1"]`, 1, 10)
 		first := time.Now().UTC().Format("2006-01-02T15:04:05")
-		write("delete", "", 1, 10)
-		write("set", `"10.0.0.1"`, 11, 40)
+		write("delete", "null", 1, 10)
+		write("set", `["10.0.0.1"]`, 11, 40)
 		second := time.Now().UTC().Format("2006-01-02T15:04:05")
-		write("delete", "", 11, 40)
+		write("delete", "null", 11, 40)
 		f.wantStatusAs("app2", f.root, "", situation.Degraded, "40 names of the DNS zone", " -since="+first)
-		write("set", `"10.0.0.1"`, 1, 10)
+		write("set", `["10.0.0.1"]`, 1, 10)
 		f.wantStatusAs("app2", f.root, "", situation.Degraded, "40 names of the DNS zone", " -since="+second)
 	})
 }

@@ -27,11 +27,11 @@ func TestMassRemovalIsRepaired(t *testing.T) {
 	}
 	record := func(verb string, i int, data string) {
 		a.must(http.MethodPut, "/v1/dns/records",
-			fmt.Sprintf(`{"Changes": [{"Verb": %q, "Name": "h%d.corp.example", "Type": "A", "Data": [%s]}]}`, verb, i, data))
+			fmt.Sprintf(`{"Changes": [{"Verb": %q, "Name": "h%d.corp.example", "Type": "A", "Data": %s}]}`, verb, i, data))
 	}
 	a.must(http.MethodPut, "/v1/dns/zones/corp.example", "{}")
 	for i := range 200 {
-		record("set", i, fmt.Sprintf(`"10.0.0.%d"`, i))
+		record("set", i, fmt.Sprintf(`["10.0.0.%d"]`, i))
 	}
 	for i := range 20 {
 		a.must(http.MethodPut, "/v1/catalog/register", fmt.Sprintf(`{"Node": "east", "Address": "10.9.0.1", "Service": {"Service": "svc%d"}}`, i))
@@ -49,7 +49,7 @@ func TestMassRemovalIsRepaired(t *testing.T) {
 	p.await("the metric", "sum(consul_state_mass_removed_names)", "0")
 
 	for i := range 200 {
-		record("delete", i, "")
+		record("delete", i, "null")
 	}
 	a.must(http.MethodPut, "/v1/catalog/deregister", `{"Node": "east"}`)
 	a.awaitBackup(time.Now()) // status must pass over this one
