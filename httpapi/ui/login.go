@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -131,6 +132,8 @@ func (a *app) post(c *call) (any, error) {
 	case c.dc == ".logout":
 		a.setCookie(c, "")
 		return c.redirect(a.path)
+	case cmp.Or(edge.Target(c.r).Datacenter, c.dc) != c.dc:
+		return nil, edge.BadRequest("a form acts on the datacenter in its path, but ?dc or ?datacenter names another: leave that out")
 	case c.section() == "kv":
 		return changeKey(c)
 	case c.section() == "drains":

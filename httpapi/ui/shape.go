@@ -43,9 +43,6 @@ func checkAddress(r *http.Request, q url.Values) error {
 
 // readForm parses the request body into r.PostForm, and enforces the size limits for forms.
 func readForm(r *http.Request) error {
-	if edge.Target(r).Datacenter != "" {
-		return edge.BadRequest("a form acts on the datacenter in its path; leave out ?dc and ?datacenter")
-	}
 	body, err := edge.Body(r)
 	if err != nil {
 		return err

@@ -2,20 +2,21 @@ package ui
 
 import (
 	"net/http"
-	"net/http/httptest"
-	"strings"
+	"net/url"
 	"testing"
 )
 
 func TestFormWithLimitThatWouldBeDropped(t *testing.T) {
+	h := serve(t, &world{name: "leader"}, false, Config{})
 	for _, tt := range []struct {
-		query, form string
-		refused     bool
-	}{{"", "action=start", false}, {"?datacenter=ams", "action=start", true}, {"", "action=start&dry-run=1", true}} {
-		r := httptest.NewRequest(http.MethodPost, "/ui/fra/drains"+tt.query, strings.NewReader(tt.form))
-		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		if err := readForm(r); (err != nil) != tt.refused {
-			t.Errorf("%+v: got %v", tt, err)
+		query, field string
+		status       int
+	}{
+		{"", "note", http.StatusSeeOther}, {"?dc=dc1", "note", http.StatusSeeOther},
+		{"?datacenter=dc2", "note", http.StatusBadRequest}, {"", "dry-run", http.StatusBadRequest},
+	} {
+		if r := post(h, "/ui/dc1/kv/"+tt.query, url.Values{"action": {"delete-tree"}, "key": {"a/"}, tt.field: {"1"}}); r.Code != tt.status {
+			t.Errorf("%+v: got %d %s", tt, r.Code, wordsOf(r.Body.String()))
 		}
 	}
 }
