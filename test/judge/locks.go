@@ -35,7 +35,7 @@ const (
 	contenderService, serviceCheck, nodeCheck = "contender", "program", "disk"
 )
 
-// era identifies a time in which the state of a datacenter cannot go back. The zero value stands for a time in which it can.
+// era identifies a time in which the state of a datacenter cannot go back. The zero value means a time in which it can.
 type era struct {
 	steady            bool
 	cluster, closings int

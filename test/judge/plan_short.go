@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// queryOutage stands for prepared queries in outages among the events of short plans.
+// queryOutage is the step with which a short plan tests prepared queries in an outage.
 const queryOutage = "outage"
 
 // DrawMixed returns the plan of a seed of "make simulate". A quarter of the seeds have longRounds rounds, and the others are short.

@@ -21,7 +21,7 @@ import (
 // This file compares the states of a datacenter's servers with each other, and with the state that a snapshot gives.
 //
 // The servers' own comparison (store/checkpoint) reads the records as a snapshot does, so it misses what snapshots leave out. The judge
-// therefore also reads each state as requests do. A restore builds all indexes, lists and counts anew from the tables, so the comparison
+// therefore also reads each state as requests do. A restore builds all indexes, lists and counts again from the tables, so the comparison
 // with a restored state also finds those that a change has left behind.
 
 // frequentSnapshots lets each server take a snapshot about every 15 s, so that most restarts begin with one. With the default, only
