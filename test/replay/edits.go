@@ -54,6 +54,9 @@ var edits = []edit{
 	prepend("runtime/mheap.go", "func runtime_debug_freeOSMemory()", "if replay.on.Load() { return }"),
 	{"runtime/synctest.go", 1, "bubble.now = next\n", "bubble.now = next\nreplayIdle(bubble)\n"},
 
+	// A bubble needs the process to itself, so tests run one after the other.
+	prepend("testing/testing.go", "func (t *T) Parallel()", "if t != nil { return }"),
+
 	// Goroutines yield at locks instead of at the end of a time slice.
 	ticking("sync/mutex.go", "func (m *Mutex) Lock()"),
 	ticking("sync/rwmutex.go", "func (rw *RWMutex) Lock()"),

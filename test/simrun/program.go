@@ -55,7 +55,8 @@ func Build(ctx context.Context, goCommand, dir string, patch Patch) (Program, er
 		return p, err
 	}
 	p.Path = filepath.Join(dir, "simulation")
-	cmd := exec.CommandContext(ctx, goCommand, "test", "-c", "-o", p.Path, "-overlay", file, "-tags="+tags, "-trimpath", "-vet=off", "./"+simulationPackage)
+	cmd := exec.CommandContext(ctx, goCommand, "test", "-c", "-o", p.Path, "-overlay", file, "-tags="+tags, "-trimpath", "-vet=off", "-ldflags=-w",
+		"./"+simulationPackage)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return p, fmt.Errorf("could not build %s: %w\n%s", p.Path, err, output)
