@@ -54,7 +54,7 @@ type Options struct {
 	Metrics *metrics.Registry
 	// Monitor lets the API stream the log; optional.
 	Monitor httpapi.Monitor
-	// Network carries gossip, raft and RPC traffic; nil means the host's network.
+	// Network carries gossip, raft, RPC, DNS and HTTP; nil means the host's network.
 	Network Network
 	// Clock measures how old data is; nil uses the system clock.
 	Clock boottime.Clock

@@ -39,7 +39,7 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 		deps.Agent.Locality = *l
 	}
 	if d.opts.Network != nil {
-		deps.Dial = d.opts.Network.DialContext
+		deps.Network, deps.Dial = d.opts.Network, d.opts.Network.DialContext
 	}
 	if d.views.names != nil {
 		deps.Far = d.views.names.Far

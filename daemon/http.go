@@ -32,6 +32,9 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		deps.Confirm = d.keeper.Confirm
 		deps.Enrolment, deps.Finder = d.enrolmentStatus, finder{d.keeper, d.settings.Ports.Server}
 	}
+	if d.opts.Network != nil {
+		deps.Listen = d.opts.Network.Listen
+	}
 	if d.backups != nil {
 		deps.Backups = d.backups
 	}

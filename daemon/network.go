@@ -20,7 +20,7 @@ import (
 	"consul.internal/view/datacenters"
 )
 
-// Network carries the traffic between agents, and to other name servers. Tests can substitute their own implementation.
+// Network carries the traffic between agents, from DNS and HTTP clients, and to other name servers. Tests have one in memory.
 type Network interface {
 	Listen(ctx context.Context, addr string) (net.Listener, error)
 	ListenPacket(ctx context.Context, addr string) (net.PacketConn, error)

@@ -43,8 +43,7 @@ func (s *Server) Alive(ctx context.Context) error {
 		return nil
 	}
 	addr := s.ProbeAddr()
-	// The source address keeps the query on this machine.
-	c, err := net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr.Addr(), 0)), net.UDPAddrFromAddrPort(addr))
+	c, err := s.dialSelf(ctx, addr)
 	if err != nil {
 		return nil
 	}
@@ -61,6 +60,14 @@ func (s *Server) Alive(ctx context.Context) error {
 		return fault.Newf(fault.Unavailable, "the agent does not answer its own DNS query at %s", addr)
 	}
 	return nil
+}
+
+func (s *Server) dialSelf(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+	if s.deps.Network != nil {
+		return s.deps.Network.DialContext(ctx, "udp", addr.String())
+	}
+	// The source address keeps the query on this machine.
+	return net.DialUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr.Addr(), 0)), net.UDPAddrFromAddrPort(addr))
 }
 
 func (p *probe) progressed(handled uint64) bool {

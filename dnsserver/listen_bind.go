@@ -44,6 +44,7 @@ const (
 
 // binder takes sockets from the descriptor store, or binds and stores them.
 type binder struct {
+	network   Network // nil for the machine's
 	store     *fdstore.Store
 	log       *zap.Logger
 	unpolled  bool // see udp.NewSocket
@@ -55,7 +56,7 @@ type binder struct {
 func (s *Server) bindAll(ctx context.Context, cfg *Config) (inherited bool, _ error) {
 	endpoints := cfg.endpoints(runtime.GOMAXPROCS(0))
 	names := socketNames(endpoints)
-	b := binder{store: s.deps.Sockets, log: s.deps.Logger, unpolled: len(names)-len(endpoints) < runtime.GOMAXPROCS(0)}
+	b := binder{network: s.deps.Network, store: s.deps.Sockets, log: s.deps.Logger, unpolled: len(names)-len(endpoints) < runtime.GOMAXPROCS(0)}
 	removed, err := b.store.Retain(names...)
 	b.warn(err)
 	var all []*listener
@@ -117,6 +118,9 @@ func (b *binder) warn(err error) {
 }
 
 func (b *binder) listen(ctx context.Context, e endpoint) (*listener, error) {
+	if b.network != nil {
+		return e.listenOn(ctx, b.network)
+	}
 	tcp, err := storedOrNew(b, e.name(0), net.FileListener, func() (net.Listener, error) {
 		return e.options(false).Listen(ctx, "tcp"+e.family, e.addr.String())
 	})

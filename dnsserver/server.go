@@ -53,6 +53,8 @@ type Deps struct {
 	Near func() func(node string) (distance float64, known bool)
 	// Dial connects to recursors. If nil, a udp.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Network has the addresses to listen on. If nil, the machine's network is used.
+	Network Network
 	// Transfer sends the zone to secondaries over the server's connections. It is nil on a client
 	// agent, which does not have the whole zone.
 	Transfer *transfer.Server

@@ -53,6 +53,8 @@ type Deps struct {
 	Audit *audit.Log
 	// TLS must be set if Config.SecureAddrs is not empty.
 	TLS *tls.Config
+	// Listen opens a TCP address. If nil, the machine's network is used.
+	Listen func(ctx context.Context, addr string) (net.Listener, error)
 	// Guard resolves tokens. It is nil unless acl.enabled is set.
 	Guard edge.Guard
 	// Tokens are the agent's own tokens.
@@ -154,7 +156,7 @@ func (s *Server) Open(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("could not set up HTTP/2 for ports.https: %w", err)
 	}
-	listeners, err := listen(ctx, cfg)
+	listeners, err := s.listen(ctx, cfg)
 	if err != nil {
 		for _, open := range listeners {
 			err = errors.Join(err, open.Close())
@@ -215,10 +217,9 @@ func (s *Server) track(c net.Conn, state http.ConnState) {
 
 // listen opens all configured listeners. On error, it also returns the listeners opened so far,
 // which the caller must close.
-func listen(ctx context.Context, cfg *Config) (listeners []net.Listener, err error) {
+func (s *Server) listen(ctx context.Context, cfg *Config) (listeners []net.Listener, err error) {
 	for _, addr := range cfg.Addrs {
-		var lc net.ListenConfig
-		l, err := lc.Listen(ctx, "tcp", addr)
+		l, err := s.listenTCP(ctx, addr)
 		if err != nil {
 			return listeners, err
 		}
@@ -232,14 +233,20 @@ func listen(ctx context.Context, cfg *Config) (listeners []net.Listener, err err
 		listeners = append(listeners, l)
 	}
 	for _, addr := range cfg.SecureAddrs {
-		var lc net.ListenConfig
-		l, err := lc.Listen(ctx, "tcp", addr)
+		l, err := s.listenTCP(ctx, addr)
 		if err != nil {
 			return listeners, err
 		}
 		listeners = append(listeners, l)
 	}
 	return listeners, nil
+}
+
+func (s *Server) listenTCP(ctx context.Context, addr string) (net.Listener, error) {
+	if s.deps.Listen != nil {
+		return s.deps.Listen(ctx, addr)
+	}
+	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
 }
 
 // Addrs returns the addresses that the server listens on.

@@ -60,6 +60,9 @@ func NewBatch(s *Socket) *Batch {
 // reports whether it had to wait.
 func (b *Batch) Read() (waited bool, err error) {
 	b.n, b.ready, b.errno, b.waited = 0, 0, 0, false
+	if b.s.isAdapted() {
+		return true, b.readOne()
+	}
 	for i := range BatchSize {
 		b.iovs[i].SetLen(Buffer)
 		b.in[i].hdr.Namelen = unix.SizeofSockaddrInet6
@@ -77,6 +80,15 @@ func (b *Batch) Read() (waited bool, err error) {
 		}
 	}
 	return b.waited, err
+}
+
+// readOne waits for a datagram of an adapted socket.
+func (b *Batch) readOne() error {
+	n, from, err := b.s.c.ReadFromUDPAddrPort(b.bufs[0])
+	if err == nil {
+		b.n, b.in[0].n, b.peers[0].name = 1, uint32(n), sockaddr(from)
+	}
+	return err
 }
 
 // receive reads the pending datagrams and reports false if there are none. RawSyscall6 is safe
@@ -127,7 +139,11 @@ func (b *Batch) Reply(i, n int) {
 
 // Flush sends the replies. Errors are ignored: the clients retry.
 func (b *Batch) Flush() {
-	if b.ready > 0 {
+	switch {
+	case b.ready == 0:
+	case b.s.isAdapted():
+		_ = b.s.Write(b.bufs[0][:b.iovs[0].Len], &b.peers[0].local, b.From(0))
+	default:
 		b.sent = 0
 		b.s.write(b.sending)
 	}

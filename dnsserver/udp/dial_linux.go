@@ -4,7 +4,6 @@ package udp
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -116,11 +115,7 @@ func newClientSocket(to netip.Addr) (*clientSocket, error) {
 
 // connect gives the socket a random port and a peer. It closes the socket if that fails.
 func (s *clientSocket) connect(to netip.AddrPort) error {
-	name := unix.RawSockaddrInet6{Family: unix.AF_INET6, Addr: to.Addr().As16()}
-	if to.Addr().Is4() {
-		*(*unix.RawSockaddrInet4)(unsafe.Pointer(&name)) = unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: to.Addr().As4()}
-	}
-	binary.BigEndian.PutUint16((*[2]byte)(unsafe.Pointer(&name.Port))[:], to.Port())
+	name := sockaddr(to)
 	if errno := s.setPeer(&name); errno != 0 {
 		_ = s.file.Close()
 		return os.NewSyscallError("connect", errno)

@@ -22,8 +22,8 @@ import (
 // Socket is a UDP socket. Its methods are safe for concurrent use, but only one goroutine at a
 // time may access it through a Batch.
 type Socket struct {
-	// c and raw are set only if the socket uses the runtime's network poller.
-	c   *net.UDPConn
+	// c and raw are set only if the socket uses the runtime's network poller. Adapt sets only c.
+	c   datagramConn
 	raw syscall.RawConn
 
 	fd       int
@@ -94,6 +94,9 @@ func (s *Socket) setup(fd int, unpolled bool) (err error) {
 		return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_PKTINFO, 1)
 	}
 }
+
+// isAdapted reports whether the socket comes from Adapt, and so has no descriptor.
+func (s *Socket) isAdapted() bool { return s.raw == nil && s.c != nil }
 
 // release closes the descriptors.
 func (s *Socket) release() (err error) {
@@ -286,4 +289,14 @@ func (p *peer) addr() netip.AddrPort {
 		a = a.WithZone(strconv.FormatUint(uint64(p.name.Scope_id), 10))
 	}
 	return netip.AddrPortFrom(a, binary.BigEndian.Uint16(port[:]))
+}
+
+// sockaddr returns an address as the kernel has it.
+func sockaddr(a netip.AddrPort) unix.RawSockaddrInet6 {
+	name := unix.RawSockaddrInet6{Family: unix.AF_INET6, Addr: a.Addr().As16()}
+	if a.Addr().Is4() {
+		*(*unix.RawSockaddrInet4)(unsafe.Pointer(&name)) = unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: a.Addr().As4()}
+	}
+	binary.BigEndian.PutUint16((*[2]byte)(unsafe.Pointer(&name.Port))[:], a.Port())
+	return name
 }

@@ -7,10 +7,11 @@ import (
 	"net"
 	"net/netip"
 	"syscall"
+	"time"
 )
 
 // Socket is the portable fallback implementation, a thin wrapper around net.UDPConn.
-type Socket struct{ *net.UDPConn }
+type Socket struct{ c datagramConn }
 
 // LocalAddr is empty: the system chooses the source address of replies.
 type LocalAddr struct{}
@@ -20,9 +21,14 @@ func NewSocket(c *net.UDPConn, _ bool) (*Socket, error) { return &Socket{c}, nil
 
 // Write sends reply to the given address. The local address is ignored on this platform.
 func (s *Socket) Write(reply []byte, _ *LocalAddr, to netip.AddrPort) error {
-	_, err := s.WriteToUDPAddrPort(reply, to)
+	_, _, err := s.c.WriteMsgUDPAddrPort(reply, nil, to)
 	return err
 }
+
+// SetReadDeadline sets the time at which Read returns os.ErrDeadlineExceeded.
+func (s *Socket) SetReadDeadline(t time.Time) error { return s.c.SetReadDeadline(t) }
+
+func (s *Socket) Close() error { return s.c.Close() }
 
 // Batch reads one datagram at a time, which every system supports.
 type Batch struct {
@@ -39,7 +45,7 @@ func NewBatch(s *Socket) *Batch { return &Batch{s: s} }
 // Read waits for a datagram.
 func (b *Batch) Read() (waited bool, err error) {
 	b.some, b.out = 0, 0
-	if b.n, b.from, err = b.s.ReadFromUDPAddrPort(b.buf[:]); err != nil {
+	if b.n, b.from, err = b.s.c.ReadFromUDPAddrPort(b.buf[:]); err != nil {
 		return true, err
 	}
 	b.some = 1
@@ -66,7 +72,7 @@ func (b *Batch) Reply(_, n int) { b.out = n }
 // Flush sends the reply.
 func (b *Batch) Flush() {
 	if b.out > 0 {
-		_, _ = b.s.WriteToUDPAddrPort(b.buf[:b.out], b.from) // an error is ignored: the client retries
+		_ = b.s.Write(b.buf[:b.out], nil, b.from) // an error is ignored: the client retries
 	}
 	b.out = 0
 }
