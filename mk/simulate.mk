@@ -14,6 +14,9 @@ simulate: ## run whole agents in fake time under random faults (SEEDS=50 or FOR=
 		-schedule=$(or $(SCHEDULE),0) -schedules=$(or $(SCHEDULES),1) -threads=$(or $(THREADS),0) $(if $(GUARD),-guard=$(GUARD)) \
 		-shrink=$(SHRINK_TIME) -log='$(LOG)' -trace='$(TRACE)'
 
+test-plans: ### replay the kept plans of former failures (SCHEDULES=n tries more schedules)
+	@$(MAKE) --no-print-directory simulate PLAN=test/simulation/plans
+
 mutate: ## measure which deliberate faults the simulation finds (up to LIMIT=10m for each; ONLY=name)
 	@$(IN_MEMORY) $(GO) run ./test/mutate $(SIMULATION_FLAGS) -out=$(BUILD)/mutate -only='$(ONLY)' \
 		$(if $(LIMIT),-limit=$(LIMIT)) $(if $(ROUNDS),-rounds=$(ROUNDS))

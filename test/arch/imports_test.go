@@ -38,15 +38,16 @@ var (
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"test/aclmatrix", "test/conformance", "test/judge", "test/cluster", "test/memnet",
 			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest", "test/servertest",
-			"test/stubs"}, "they serve tests"},
+			"test/stubs", "test/lab"}, "they serve tests"},
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{
-		"daemon":       {"cmd/consul", "test/judge"},
+		"daemon":       {"cmd/consul", "test/judge", "test/lab"},
 		"test/judge":   {"test/simrun", "test/simulate", "test/mutate"},
 		"test/rig":     {"test/cluster"},
-		"test/memnet":  {"test/judge"},
-		"test/harness": {"test/rig", "test/interop/lab", "test/summary", "test/stubs"},
+		"test/memnet":  {"test/judge", "test/lab"},
+		"test/lab":     {"test/judge", "test/stress"},
+		"test/harness": {"test/rig", "test/interop/lab", "test/summary", "test/stubs", "test/lab"},
 		"test/stubs":   {"test/servertest"},
 	}
 )
@@ -72,7 +73,7 @@ func broken(pkg, imported string) *rule {
 var libraries = map[string][]string{
 	"github.com/miekg/dns": {
 		"cmd/consul/doctor", "cmd/consul/resolver", "dnsserver", "model/dnszone", "server", "scripts",
-		"test/conformance", "test/judge", "test/zones",
+		"test/conformance", "test/judge", "test/lab", "test/zones",
 	},
 	"github.com/hashicorp/hcl/v2":   {"internal/hclconf"},
 	"github.com/hashicorp/raft":     {"store", "test/servertest"},
@@ -81,7 +82,7 @@ var libraries = map[string][]string{
 	"github.com/hashicorp/go-bexpr": {"internal/filter"},
 	"github.com/hashicorp/cli":      {"cmd/consul"},
 	"github.com/hashicorp/consul/api": {"cmd/consul", "daemon", "httpapi", "test/conformance", "test/interop",
-		"internal/client", "acl/watchrights", "agent"},
+		"internal/client", "acl/watchrights", "agent", "test/lab"},
 	"github.com/hashicorp/go-sockaddr": {"configs"},
 	"github.com/hashicorp/go-metrics":  {"internal/metrics", "gossip", "cmd/consul"},
 	"github.com/hashicorp/serf":        {"gossip"},

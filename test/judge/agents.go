@@ -1,16 +1,17 @@
 package judge
 
 import (
-	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/test/judge/model"
-	"go.uber.org/zap"
+	"consul.internal/test/lab"
 )
 
 // This file configures, starts and kills the agents.
@@ -19,7 +20,7 @@ func (w *world) dataDir(m *machine) string { return filepath.Join(w.dir, m.home)
 
 // hostArguments returns the flags that fit an agent to its simulated machine.
 func (w *world) hostArguments(m *machine) []string {
-	return []string{"-node-id=" + m.id(), "-bind=0.0.0.0", "-recursor=" + recursorIP, "-http-port=-1", "-dns-port=-1", "-data-dir=" + w.dataDir(m)}
+	return []string{"-node-id=" + m.id(), "-bind=0.0.0.0", "-recursor=" + recursorIP, "-data-dir=" + w.dataDir(m)}
 }
 
 // arguments returns the command line of an agent. An enrolled one gets all that concerns its cluster from the product.
@@ -114,22 +115,15 @@ func (w *world) start(m *machine) {
 func (w *world) open(m *machine, settings *configs.Settings, move *daemon.Move) {
 	m.host.Up()
 	m.host.Thaw()
-	var agent *Agent
 	opts := daemon.Options{
 		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(), Move: move,
 		Clock: func(time.Time) time.Duration { return time.Duration(m.slept.Load()) },
-		Reload: func(context.Context) error {
-			next, err := w.load(m)
-			if err != nil {
-				return err
-			}
-			return agent.Reload(next)
-		},
 	}
-	agent, err := w.opts.Start(w.t.Context(), settings, opts)
+	opened, err := lab.Open(w.t.Context(), settings, opts, func() (*configs.Settings, error) { return w.load(m) })
 	if err != nil {
 		w.abort(G11, "%s does not start: %v", m.Name, err)
 	}
+	agent := newAgent(opened)
 	if w.layout.isBranch(m.DC) {
 		agent.branch = m.DC
 	}

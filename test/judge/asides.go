@@ -10,6 +10,7 @@ import (
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/test/judge/model"
+	"consul.internal/test/lab"
 )
 
 // This file runs the machines beside those of the layout: extra machines, former servers and rehearsals. No fault picks them, and
@@ -45,7 +46,11 @@ func (w *world) asideArguments(m *machine, e *identity.EnrolResult) []string {
 
 // startAside starts an agent with m.args.
 func (w *world) startAside(m *machine) error {
-	settings, _, err := configs.Load(m.args, m.system())
+	load := func() (*configs.Settings, error) {
+		settings, _, err := configs.Load(m.args, m.system())
+		return settings, err
+	}
+	settings, err := load()
 	if err != nil {
 		return fmt.Errorf("the configuration of %s is refused: %w", m, err)
 	}
@@ -53,11 +58,11 @@ func (w *world) startAside(m *machine) error {
 		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(),
 		Clock: func(time.Time) time.Duration { return 0 },
 	}
-	agent, err := w.opts.Start(w.t.Context(), settings, opts)
+	opened, err := lab.Open(w.t.Context(), settings, opts, load)
 	if err != nil {
 		return fmt.Errorf("%s does not start: %w", m, err)
 	}
-	w.change(func() { m.agent = agent })
+	w.change(func() { m.agent = newAgent(opened) })
 	return nil
 }
 

@@ -136,7 +136,7 @@ func dig(agent *Agent, a *model.Answer) error {
 		return err
 	}
 	var reply dns.Msg
-	if err := reply.Unpack(agent.DNS(query)); err != nil {
+	if err := reply.Unpack(agent.exchange(query)); err != nil {
 		return err
 	}
 	a.Status, a.Failed = dns.RcodeToString[reply.Rcode], reply.Rcode == dns.RcodeServerFailure

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/test/judge/model"
+	"consul.internal/test/lab"
 )
 
 // This file has the faults of disks, and the backups that repair them.
@@ -33,7 +34,7 @@ func (w *world) crashed(m *machine) undo {
 		synctest.Wait()
 		m.agent.crashed.Store(true)
 		for _, dir := range dirs {
-			w.onDisk(copyDisk(dir, dir+".crashed"))
+			w.onDisk(lab.CopyDisk(dir, dir+".crashed"))
 		}
 		w.kill(m, true)
 		w.change(func() { m.programDown = true })
@@ -157,7 +158,7 @@ func (w *world) putOneBack() undo {
 	}
 	save := func(m *machine) {
 		synctest.Wait()
-		w.onDisk(copyDisk(w.dataDir(m), w.dataDir(m)+".earlier"))
+		w.onDisk(lab.CopyDisk(w.dataDir(m), w.dataDir(m)+".earlier"))
 	}
 	return w.take("server's disk copied", []*machine{m}, save, func(m *machine) {
 		w.kill(m, false)
@@ -311,7 +312,7 @@ func (w *world) putBack() {
 	servers := w.servers(dc)
 	synctest.Wait()
 	for _, m := range servers {
-		w.onDisk(copyDisk(w.dataDir(m), w.dataDir(m)+".earlier"))
+		w.onDisk(lab.CopyDisk(w.dataDir(m), w.dataDir(m)+".earlier"))
 	}
 	w.change(func() { w.truth[dc].backup, w.truth[dc].steeringBackup = w.truth[dc].catalog, w.truth[dc].steering })
 	w.sleep(3, 6)

@@ -272,7 +272,7 @@ func (w *world) keysAgree() error {
 			return fmt.Errorf("%s has other keys for the LAN pool than %s", m, server)
 		case id.Self.HoldsRoot() && !slices.Equal(l.WAN.Keys, first.WAN.Keys):
 			return fmt.Errorf("%s has other keys for the WAN pool than %s", m, machines[0])
-		case !m.agent.GossipsOnlyWith(l.LAN.Keys[0]):
+		case !m.agent.gossipsOnlyWith(l.LAN.Keys[0]):
 			return fmt.Errorf("%s gossips with other keys than its identity has", m)
 		}
 	}

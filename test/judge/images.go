@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/snapfile"
 	"consul.internal/test/judge/model"
+	"consul.internal/test/lab"
 )
 
 // This file puts one of three servers back to any earlier image of its machine (G5, docs/internals/old-disks.md).
@@ -61,7 +62,7 @@ func (w *world) takeImages(dc model.Datacenter) {
 		}
 		dir := filepath.Join(w.dir, fmt.Sprint("image-", len(w.images)))
 		for _, from := range w.imagedDirs(m) {
-			w.onDisk(copyDisk(from, filepath.Join(dir, filepath.Base(from))))
+			w.onDisk(lab.CopyDisk(from, filepath.Join(dir, filepath.Base(from))))
 		}
 		w.images = append(w.images, image{m, dir, w.now(), m.votesAlone(), m.disks, w.rotations})
 	}
@@ -162,7 +163,7 @@ func (w *world) startFromImage(i image) {
 	w.rescueReports(m)
 	for _, dir := range w.imagedDirs(m) {
 		w.onDisk(os.RemoveAll(dir))
-		w.onDisk(copyDisk(filepath.Join(i.dir, filepath.Base(dir)), dir))
+		w.onDisk(lab.CopyDisk(filepath.Join(i.dir, filepath.Base(dir)), dir))
 	}
 	m.fromImage.Store(true)
 	w.change(func() { m.resets++ })

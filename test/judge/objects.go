@@ -285,7 +285,7 @@ func (w *world) sendUpdate(m *machine, x write) error {
 	wire, _, err := dns.TsigGenerate(update.SetTsig(updateKey, dns.HmacSHA256, 300, time.Now().Unix()), updateSecret(), "", false)
 	var reply dns.Msg
 	if err == nil {
-		err = reply.Unpack(agent.DNS(wire))
+		err = reply.Unpack(agent.exchange(wire))
 	}
 	if err == nil && (reply.Rcode != dns.RcodeSuccess || agent.crashed.Load()) {
 		err = fmt.Errorf("the update at %s: %s", m.Name, dns.RcodeToString[reply.Rcode])

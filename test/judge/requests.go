@@ -41,7 +41,7 @@ func request(ctx context.Context, agent *Agent, token, method, path string, body
 	}
 	r.Header.Set("X-Consul-Token", token)
 	reply = httptest.NewRecorder()
-	agent.HTTP.ServeHTTP(reply, r)
+	agent.handler.ServeHTTP(reply, r)
 	return reply
 }
 

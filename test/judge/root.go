@@ -15,7 +15,7 @@ func (w *world) controls(secret string, agent *Agent) bool {
 	r.Header.Set(trust.LocalSecretHeader, secret)
 	r.Header.Set("X-Consul-Token", agent.Identity().Secrets().ReadOnly)
 	reply := httptest.NewRecorder()
-	agent.HTTP.ServeHTTP(reply, r)
+	agent.handler.ServeHTTP(reply, r)
 	return reply.Code == http.StatusNotFound
 }
 

@@ -4,61 +4,19 @@ import (
 	"context"
 	"io"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"consul.internal/agent"
-	"consul.internal/configs"
-	"consul.internal/daemon"
 	"consul.internal/internal/sleep"
-	"consul.internal/model/trust"
-	"consul.internal/store"
 	"consul.internal/test/judge/model"
 	"consul.internal/test/memnet"
 )
 
-// Agent is a running agent, as the judge uses it.
-type Agent struct {
-	*daemon.Daemon
-	DNS   func(query []byte) (reply []byte)
-	HTTP  http.Handler
-	Store *store.Store // nil on a client agent
-	Local *agent.Local
-	// Subscribers returns how many push sessions for the names of a datacenter the agent serves, and whether it has one itself.
-	Subscribers func(datacenter string) (served int, subscribes bool)
-	// GossipsOnlyWith reports whether the agent's LAN pool has a key, and no other.
-	GossipsOnlyWith func(key string) bool
-	// Identity returns nil unless the agent is enrolled.
-	Identity func() *trust.Identity
-	// LocalSecret is "" unless the agent is enrolled.
-	LocalSecret string
-
-	// crashed is set while a process closes whose disk was taken from an earlier instant. What it does then never happened.
-	crashed atomic.Bool
-	// branch is the agent's site if that is a branch, which the first datacenter never is.
-	branch model.Datacenter
-	// seen and secrets spare each scene the derivation of an enrolled machine's secrets. The mutex of the world guards them.
-	seen    *trust.Identity
-	secrets trust.Tokens
-}
-
-func (a *Agent) dnsSecret() string {
-	if id := a.Identity(); id != a.seen {
-		a.seen, a.secrets = id, id.Secrets()
-	}
-	return a.secrets.DNS
-}
-
 // Options describes one run.
 type Options struct {
-	// Start starts an agent without sockets. The tests of package daemon supply it, because only they
-	// reach the DNS and HTTP servers of such an agent.
-	Start func(context.Context, *configs.Settings, daemon.Options) (*Agent, error)
-	Plan  Plan
+	Plan Plan
 	// Log receives the agents' logs and the steps; optional. With Debug, it also gets debug lines and the writes.
 	Log   io.Writer
 	Debug bool

@@ -49,7 +49,7 @@ func (w *world) noStraySubscribers() error {
 		var subscribers []*machine
 		byServer := map[string]int{}
 		for _, m := range w.active() {
-			served, subscribes := m.agent.Subscribers(dc.String())
+			served, subscribes := m.agent.subscribers(dc.String())
 			if total += served; served > 0 {
 				byServer[m.Name] = served
 			}

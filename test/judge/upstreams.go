@@ -177,7 +177,7 @@ func (w *world) judgeOutside(private bool, got string, now setup, known *setup) 
 func resolve(agent *Agent, name string) string {
 	query, _ := new(dns.Msg).SetQuestion(name, dns.TypeA).Pack() // the name is valid
 	var reply dns.Msg
-	if err := reply.Unpack(agent.DNS(query)); err != nil || len(reply.Answer) == 0 {
+	if err := reply.Unpack(agent.exchange(query)); err != nil || len(reply.Answer) == 0 {
 		return dns.RcodeToString[reply.Rcode]
 	}
 	last := dns.Field(reply.Answer[len(reply.Answer)-1], 1)

@@ -21,7 +21,7 @@ import (
 //go:embed runtime.go.txt
 var addition string
 
-// Overlay has the new texts of files, by their paths. An empty text removes its file.
+// Overlay has the new texts of files, by their paths.
 type Overlay map[string]string
 
 // For returns the overlay for the installation of a go command. The error says why replay is off.
@@ -75,10 +75,6 @@ func edited(installed, src string) (map[string]string, error) {
 func (o Overlay) Write(dir string) (string, error) {
 	flag := struct{ Replace map[string]string }{map[string]string{}}
 	for path, text := range o {
-		flag.Replace[path] = ""
-		if text == "" {
-			continue
-		}
 		flag.Replace[path] = filepath.Join(dir, strconv.Itoa(len(flag.Replace))+"-"+filepath.Base(path)+".txt")
 		if err := os.WriteFile(flag.Replace[path], []byte(text), 0o644); err != nil {
 			return "", err

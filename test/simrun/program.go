@@ -1,5 +1,5 @@
 // Package simrun builds the simulation, and runs each plan in a process of its own. The commands test/simulate and test/mutate use it
-// in the root of the repository. The other end is TestPlan in package daemon.
+// in the root of the repository. The other end is TestPlan in test/simulation.
 package simrun
 
 import (
@@ -16,7 +16,7 @@ import (
 )
 
 // simulationPackage has TestPlan.
-const simulationPackage = "daemon"
+const simulationPackage = "./test/simulation"
 
 // Program is a build of the simulation.
 type Program struct {
@@ -31,32 +31,32 @@ type Program struct {
 
 // Build compiles the simulation into dir. It applies the patch, which may be the zero value, as an overlay.
 func Build(ctx context.Context, goCommand, dir string, patch Patch) (Program, error) {
-	p := Program{Commit: commit(ctx), Patch: patch.Name}
+	return BuildTests(ctx, goCommand, simulationPackage, dir, patch, true)
+}
+
+// BuildTests is like Build for the tests of any package. With seeded, it adds the overlay of test/replay if that fits.
+func BuildTests(ctx context.Context, goCommand, pkg, dir string, patch Patch, seeded bool) (Program, error) {
+	p := Program{Commit: commit(ctx), Patch: patch.Name, NoReplay: errors.New("replay is off: the program was built for real threads")}
 	dir, err := filepath.Abs(dir)
 	overlay, errPatch := patch.apply(".")
-	tests, errTests := filepath.Glob(filepath.Join(simulationPackage, "*_test.go"))
-	if err := errors.Join(err, errPatch, errTests, os.MkdirAll(dir, 0o755)); err != nil {
+	if err := errors.Join(err, errPatch, os.MkdirAll(dir, 0o755)); err != nil {
 		return p, err
 	}
-	for _, file := range tests {
-		if name := filepath.Base(file); !strings.HasPrefix(name, "replay") && !strings.Contains(name, "export") {
-			overlay[file] = "" // the other tests would take longer to compile than a short plan takes to run
-		}
-	}
 	tags := ""
-	if runtime, err := replay.For(ctx, goCommand); err != nil {
-		p.NoReplay = err
-	} else {
-		tags = "replay"
-		maps.Copy(overlay, runtime)
+	if seeded {
+		var runtime replay.Overlay
+		if runtime, p.NoReplay = replay.For(ctx, goCommand); p.NoReplay == nil {
+			tags = "replay"
+			maps.Copy(overlay, runtime)
+		}
 	}
 	file, err := overlay.Write(dir)
 	if err != nil {
 		return p, err
 	}
-	p.Path = filepath.Join(dir, "simulation")
-	cmd := exec.CommandContext(ctx, goCommand, "test", "-c", "-o", p.Path, "-overlay", file, "-tags="+tags, "-trimpath", "-vet=off", "-ldflags=-w",
-		"./"+simulationPackage)
+	p.Path = filepath.Join(dir, filepath.Base(pkg))
+	cmd := exec.CommandContext(ctx, goCommand, "test", "-c", "-o", p.Path, "-overlay", file, "-tags="+tags, "-trimpath", "-vet=off",
+		"-ldflags=-w", pkg)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return p, fmt.Errorf("could not build %s: %w\n%s", p.Path, err, output)

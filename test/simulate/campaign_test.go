@@ -28,7 +28,7 @@ func simulate(t *testing.T, o options, saved judge.Plan, run func(judge.Plan, si
 		}
 		return out, nil
 	}
-	err := c.run(t.Context(), o.plans(saved))
+	err := c.run(t.Context(), o.plans([]judge.Plan{saved}))
 	return output.String(), err
 }
 

@@ -46,7 +46,7 @@ func main() {
 	flag.StringVar(&o.goCommand, "go", "go", "the go command")
 	flag.StringVar(&o.out, "out", "build", "the directory for the program, and for the plans of failures")
 	flag.StringVar(&o.patch, "patch", "", "the name of a deliberate fault to apply")
-	flag.StringVar(&o.plan, "plan", "", "follow the plan in this file instead of those of seeds")
+	flag.StringVar(&o.plan, "plan", "", "follow the plan in this file, or the plans in this directory, instead of those of seeds")
 	flag.Uint64Var(&o.seed, "seed", 1, "the first seed")
 	flag.Uint64Var(&o.seeds, "seeds", 1, "the number of seeds")
 	flag.DurationVar(&o.period, "for", 0, "begin new seeds for this time instead")
@@ -75,16 +75,18 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 		return errors.New("nothing would run: SEEDS, SCHEDULES, GUARD, JOBS, FOR and ROUNDS must be positive")
 	case o.plan != "" && (o.seeds > 1 || o.period > 0 || o.rounds > 0):
 		return errors.New("SEEDS, FOR and ROUNDS have no effect on a PLAN; SCHEDULES runs it several times")
-	case o.log+o.trace != "" && (o.seeds*o.schedules > 1 || o.period > 0):
-		return errors.New("LOG and TRACE are for one run; a failure among several leaves its log in build/plans")
 	}
-	var saved judge.Plan
+	var saved []judge.Plan
 	var patch simrun.Patch
 	if o.plan != "" {
 		var err error
-		if saved, err = judge.ReadPlan(o.plan); err != nil {
+		if saved, err = readPlans(o.plan); err != nil {
 			return err
 		}
+		o.seeds = uint64(len(saved))
+	}
+	if o.log+o.trace != "" && (o.seeds*o.schedules > 1 || o.period > 0) {
+		return errors.New("LOG and TRACE are for one run; a failure among several leaves its log in build/plans")
 	}
 	if o.patch != "" {
 		patches, err := simrun.ReadPatches(simrun.Patches, []string{o.patch})
@@ -104,14 +106,31 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 	return c.run(ctx, o.plans(saved))
 }
 
-// plans returns the plans to run, with their schedules. saved is the plan in the file, if there is one.
-func (o options) plans(saved judge.Plan) iter.Seq[judge.Plan] {
+// readPlans returns the plan in a file, or the plans in a directory.
+func readPlans(path string) (plans []judge.Plan, _ error) {
+	files, _ := filepath.Glob(filepath.Join(path, "*.json")) // a path that is no pattern is read as a file
+	if len(files) == 0 {
+		files = []string{path}
+	}
+	for _, file := range files {
+		plan, err := judge.ReadPlan(file)
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, plan)
+	}
+	return plans, nil
+}
+
+// plans returns the plans to run, with their schedules. saved has those of PLAN.
+func (o options) plans(saved []judge.Plan) iter.Seq[judge.Plan] {
 	return func(yield func(judge.Plan) bool) {
 		end := time.Now().Add(o.period)
 		for n := uint64(0); (o.period == 0 && n < o.seeds) || time.Now().Before(end); n++ {
-			plan := saved
+			var plan judge.Plan
 			switch {
 			case o.plan != "":
+				plan = saved[n]
 			case o.rounds > 0:
 				plan = judge.Draw(o.seed+n, o.rounds)
 			default:
@@ -121,7 +140,7 @@ func (o options) plans(saved judge.Plan) iter.Seq[judge.Plan] {
 			for i := range o.schedules {
 				run := plan
 				// Real threads find races that no schedule has, such as those between atomic operations.
-				if run.Schedule = first + i; o.threads || (n%10 == 9 && o.guard > 1) {
+				if run.Schedule = first + i; o.threads || (n%10 == 9 && o.guard > 1 && o.plan == "") {
 					run.Schedule = 0
 				}
 				if run.Schedule != plan.Schedule {

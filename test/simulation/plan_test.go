@@ -1,25 +1,20 @@
-package daemon_test
+package simulation
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
 	"errors"
 	"flag"
 	"io"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"testing"
 
-	"consul.internal/configs"
-	"consul.internal/daemon"
 	"consul.internal/test/judge"
+	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
 	"consul.internal/test/simrun"
 )
-
-// Package simrun builds a program from the files whose names begin with "replay" or contain "export", so they need no other test file.
 
 var (
 	simDir   = flag.String("sim.dir", "", "the directory of the run of TestPlan; see package simrun")
@@ -51,37 +46,12 @@ func TestPlan(t *testing.T) {
 		lines.Reset(create(simrun.TraceFile))
 	}
 	opts := judge.Options{
-		Start: startUnbound, Plan: plan, Log: create(simrun.LogFile), Debug: *simDebug,
+		Plan: plan, Log: create(simrun.LogFile), Debug: *simDebug,
 		Progress: func() { _, _ = progress.WriteString(".") }, // if that fails, the watchdog ends the run
 	}
 	if plan.Schedule != 0 {
-		t.Chdir(t.TempDir()) // the path of a disk travels in messages, so every run needs the same
-		opts.Dir, opts.Trace = "/proc/self/cwd", memnet.NewTrace(lines)
-		seedRuntime(t, plan.Schedule)
+		opts.Trace, opts.Dir = memnet.NewTrace(lines), lab.Seed(t, plan.Schedule)
 	}
 	result := judge.Run(t, opts)
 	check(errors.Join(lines.Flush(), json.NewEncoder(create(simrun.ResultFile)).Encode(result)))
-}
-
-func startUnbound(ctx context.Context, s *configs.Settings, opts daemon.Options) (*judge.Agent, error) {
-	d, err := daemon.New(s, opts)
-	if err != nil {
-		return nil, err
-	}
-	if err := d.Open(ctx); err != nil {
-		return nil, err
-	}
-	names, api, err := d.Unbound(ctx)
-	if err != nil {
-		return nil, errors.Join(err, d.Close())
-	}
-	ask := func(query []byte) []byte {
-		reply, _ := names.Message(query, netip.IPv6Loopback())
-		return reply
-	}
-	onlyWith := func(key string) bool { return d.Pool().EncryptsWith(key) && d.Pool().Keys() == 1 }
-	return &judge.Agent{
-		Daemon: d, DNS: ask, HTTP: api, Store: d.Store(), Local: d.Local(),
-		Subscribers: d.Subscribers, GossipsOnlyWith: onlyWith, Identity: d.Identity, LocalSecret: d.LocalSecret(),
-	}, nil
 }

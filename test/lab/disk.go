@@ -1,4 +1,4 @@
-package judge
+package lab
 
 import (
 	"bytes"
@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// copyDisk copies a directory with its modes and times. The deadline of a TTL check is the time of a file.
-func copyDisk(from, to string) error {
+// CopyDisk copies a directory with its modes and times. The deadline of a TTL check is the time of a file.
+func CopyDisk(from, to string) error {
 	return fs.WalkDir(os.DirFS(from), ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err

@@ -1,0 +1,2 @@
+// Package lab starts unmodified agents for tests.
+package lab

@@ -1,0 +1,11 @@
+//go:build !replay
+
+package lab
+
+import "testing"
+
+// Seed fails the test, because this build lacks the overlay of test/replay.
+func Seed(t *testing.T, schedule uint64) (dir string) {
+	t.Fatalf("schedule %d needs a build with the overlay of test/replay; use make stress or make simulate", schedule)
+	return ""
+}
