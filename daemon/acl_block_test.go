@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -13,78 +12,66 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
+	"consul.internal/test/lab"
 )
 
 // blockLab is a federation whose secondary dc2 has a local management token, and a global token that is to be blocked.
 type blockLab struct {
-	edges
+	*lab.Sites
 	admin  string
 	victim *acl.Token
 }
 
-const victimSecret = "22222222-2222-2222-2222-222222222222"
-
 // withBlockLab runs test with the given settings in each acl block. The agents named in dns have the victim as their DNS token.
 func withBlockLab(t *testing.T, keys, dns, settings string, test func(b blockLab)) {
 	hcl := func(key string) string {
-		token := rootToken
+		token := lab.RootToken
 		if strings.Contains(dns, key) {
-			token = victimSecret
+			token = lab.VictimSecret
 		}
 		return fmt.Sprintf(`primary_datacenter = "dc1"
 			acl { enabled = true, default_policy = "deny", %s,
-			tokens { initial_management = %[2]q, replication = %[2]q, agent = %[2]q, dns = %q } }`, settings, rootToken, token)
+			tokens { initial_management = %[2]q, replication = %[2]q, agent = %[2]q, dns = %q } }`, settings, lab.RootToken, token)
 	}
-	withEdges(t, keys, hcl, func(e edges) {
+	lab.WithSites(t, keys, hcl, func(e *lab.Sites) {
 		create := func(secret string, local bool) *acl.Token {
 			set := acl.Token{SecretID: secret, Local: local, Policies: []acl.Link{{ID: acl.ManagementID}}}
-			return insist(e.sites, "2s1", rpc.ACLTokenSet,
-				&rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: rootToken}}, Set: set}).Token
+			return lab.Insist(e, "2s1", rpc.ACLTokenSet,
+				&rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: lab.RootToken}}, Set: set}).Token
 		}
-		b := blockLab{e, create("", true).SecretID, create(victimSecret, false)}
-		b.place("2s1", "web", "10.2.0.1")
-		b.place("1s1", "web", "10.1.0.1")
+		b := blockLab{e, create("", true).SecretID, create(lab.VictimSecret, false)}
+		b.Place("2s1", "web", "10.2.0.1")
+		b.Place("1s1", "web", "10.1.0.1")
 		time.Sleep(35 * time.Second) // for refused subscriptions to be tried again
 		test(b)
 	})
 }
 
-func serveAs(h http.Handler, token, request string) (int, string) {
-	method, path, _ := strings.Cut(request, " ")
-	path, body, _ := strings.Cut(path, " ")
-	r := httptest.NewRequest(method, "http://127.0.0.1"+path, strings.NewReader(body))
-	r.RemoteAddr = "127.0.0.1:1"
-	r.Header.Set("X-Consul-Token", token)
-	reply := httptest.NewRecorder()
-	h.ServeHTTP(reply, r)
-	return reply.Code, reply.Body.String()
-}
-
 // wants sends a request such as "PUT /v1/kv/a BODY" to each of the agents, and checks the status and a part of the body.
 func (b blockLab) wants(keys, token, request string, status int, text string) {
-	b.t.Helper()
+	b.T.Helper()
 	for key := range strings.FieldsSeq(keys) {
-		if code, body := serveAs(b.of(key).http, token, request); code != status || !strings.Contains(body, text) {
-			b.t.Errorf("%s at %s: %d %.200s; want %d with %q", request, key, code, body, status, text)
+		if code, body := b.Nodes[key].Send(token, request); code != status || !strings.Contains(body, text) {
+			b.T.Errorf("%s at %s: %d %.200s; want %d with %q", request, key, code, body, status, text)
 		}
 	}
 }
 
 // victimGets checks the status that the victim gets for a read, a write and an endpoint of the agent.
 func (b blockLab) victimGets(keys string, status int) {
-	b.t.Helper()
+	b.T.Helper()
 	for _, request := range []string{"GET /v1/agent/self", "GET /v1/catalog/nodes?stale", "PUT /v1/kv/a"} {
-		b.wants(keys, victimSecret, request, status, "")
+		b.wants(keys, lab.VictimSecret, request, status, "")
 	}
 }
 
 func (b blockLab) block() {
-	b.t.Helper()
+	b.T.Helper()
 	b.wants("2c1", b.admin, "PUT /v1/acl/block/"+b.victim.AccessorID, http.StatusOK, b.victim.AccessorID)
 	time.Sleep(200 * time.Millisecond)
 }
 
-func (b blockLab) cutOff() { b.between("1", "2", b.net.Cut) }
+func (b blockLab) cutOff() { b.Between("1", "2", b.Net.Cut) }
 
 // TestBlockWhileCutOff blocks a token that all caches hold, and checks that it stays refused over a restart and after the
 // return of the primary.
@@ -98,26 +85,25 @@ func TestBlockWhileCutOff(t *testing.T) {
 					b.cutOff()
 					var waiting sync.WaitGroup
 					var status int
-					agent := b.of("2c1").http
-					waiting.Go(func() { status, _ = serveAs(agent, victimSecret, "GET /v1/kv/b?index=100000&wait=3s") })
+					waiting.Go(func() { status, _ = b.Nodes["2c1"].Send(lab.VictimSecret, "GET /v1/kv/b?index=100000&wait=3s") })
 					time.Sleep(time.Second)
 					b.block()
 					b.victimGets("2s1 2c1", http.StatusForbidden)
 					if waiting.Wait(); status != http.StatusForbidden {
 						t.Errorf("a running blocking query has ended with status %d", status)
 					}
-					b.wants("2s1 2c1", victimSecret, "GET /v1/agent/self", http.StatusForbidden, "is blocked in datacenter dc2")
+					b.wants("2s1 2c1", lab.VictimSecret, "GET /v1/agent/self", http.StatusForbidden, "is blocked in datacenter dc2")
 					b.victimGets("1s1", http.StatusOK)
 
 					time.Sleep(time.Minute) // the caches expire
 					b.victimGets("2s1 2c1", http.StatusForbidden)
-					b.down("2s1")
-					b.wants("2c1", victimSecret, "GET /v1/agent/self", http.StatusForbidden, "is blocked")
-					b.up("2s1")
+					b.Down("2s1")
+					b.wants("2c1", lab.VictimSecret, "GET /v1/agent/self", http.StatusForbidden, "is blocked")
+					b.Up("2s1")
 					time.Sleep(15 * time.Second)
 					b.victimGets("2s1 2c1", http.StatusForbidden)
 
-					b.net.HealAll()
+					b.Net.HealAll()
 					time.Sleep(time.Minute)
 					b.victimGets("2s1 2c1", http.StatusForbidden)
 					b.wants("2c1", b.admin, "GET /v1/acl/blocks", http.StatusOK, b.victim.AccessorID)
@@ -135,9 +121,9 @@ func TestBlockedTokenIsNotForwarded(t *testing.T) {
 	for _, settings := range []string{"enable_token_replication = true", "enable_token_replication = false"} {
 		t.Run(settings, func(t *testing.T) {
 			withBlockLab(t, "1s1 2s1", "", settings, func(b blockLab) {
-				b.createEachKind("1s1", "kept")
-				insist(b.sites, "2s1", rpc.ACLBlock, &rpc.ACLBlockRequest{Target: rpc.Target{Token: b.admin}, Accessor: b.victim.AccessorID})
-				primary := b.nodes["1s1"].d.Store().State()
+				b.CreateEachKind("1s1", "kept")
+				lab.Insist(b.Sites, "2s1", rpc.ACLBlock, &rpc.ACLBlockRequest{Target: rpc.Target{Token: b.admin}, Accessor: b.victim.AccessorID})
+				primary := b.Nodes["1s1"].Store.State()
 				policy, role := primary.ACLs(nil).PolicyNamed("kept").ID, primary.ACLs(nil).RoleNamed("kept").ID
 				for _, request := range []string{
 					"PUT /v1/acl/token {}", "PUT /v1/acl/token/" + b.victim.AccessorID + "/clone {}", "DELETE /v1/acl/token/" + b.victim.AccessorID,
@@ -149,10 +135,10 @@ func TestBlockedTokenIsNotForwarded(t *testing.T) {
 					`PUT /v1/dns/records {"Changes":[{"Verb":"set","Name":"a.kept.example","Type":"A","Data":["10.0.0.1"]}]}`,
 					`PUT /v1/dns/keys/new {"Zone":"kept.example"}`, "DELETE /v1/dns/keys/kept",
 				} {
-					b.wants("2s1", victimSecret, request, http.StatusForbidden, "blocked")
+					b.wants("2s1", lab.VictimSecret, request, http.StatusForbidden, "blocked")
 				}
-				b.wants("2s1", victimSecret, `PUT /v1/config?dc=dc1 {"Kind":"service-defaults","Name":"new"}`, http.StatusOK, "true")
-				b.wants("2s1", rootToken, `PUT /v1/acl/role {"Name":"new"}`, http.StatusOK, "new")
+				b.wants("2s1", lab.VictimSecret, `PUT /v1/config?dc=dc1 {"Kind":"service-defaults","Name":"new"}`, http.StatusOK, "true")
+				b.wants("2s1", lab.RootToken, `PUT /v1/acl/role {"Name":"new"}`, http.StatusOK, "new")
 			})
 		})
 	}
@@ -162,23 +148,23 @@ func TestBlockedTokenIsNotForwarded(t *testing.T) {
 // it knows the token only from those rights.
 func TestBlockedDNSToken(t *testing.T) {
 	withBlockLab(t, "1s1 2s1 2c1", "2s1 2c1", "enable_token_replication = false", func(b blockLab) {
-		b.expect("at first", "2s1 2c1", "web.service", "NOERROR 10.2.0.1")
-		b.expect("at first", "2c1", "web.service.dc1", "NOERROR 10.1.0.1")
+		b.Expect("at first", "2s1 2c1", "web.service", "NOERROR 10.2.0.1")
+		b.Expect("at first", "2c1", "web.service.dc1", "NOERROR 10.1.0.1")
 		b.cutOff()
 		b.block()
-		b.expect("blocked", "2s1 2c1", "web.service", "SERVFAIL")
-		b.expect("blocked", "2c1", "web.service.dc1", "SERVFAIL")
+		b.Expect("blocked", "2s1 2c1", "web.service", "SERVFAIL")
+		b.Expect("blocked", "2c1", "web.service.dc1", "SERVFAIL")
 		b.wants("2c1", b.admin, "DELETE /v1/acl/block/"+b.victim.AccessorID, http.StatusOK, "true")
 		time.Sleep(35 * time.Second)
-		b.expect("unblocked", "2s1 2c1", "web.service", "NOERROR 10.2.0.1")
+		b.Expect("unblocked", "2s1 2c1", "web.service", "NOERROR 10.2.0.1")
 
-		b.down("2s1")
-		b.up("2s1")
+		b.Down("2s1")
+		b.Up("2s1")
 		time.Sleep(15 * time.Second)
-		b.expect("with saved rights", "2s1", "web.service", "NOERROR stale 10.2.0.1")
+		b.Expect("with saved rights", "2s1", "web.service", "NOERROR stale 10.2.0.1")
 		b.block()
 		time.Sleep(5 * time.Second) // each check of the token waits for the primary
-		b.expect("blocked again", "2s1", "web.service", "SERVFAIL")
+		b.Expect("blocked again", "2s1", "web.service", "SERVFAIL")
 	})
 }
 
@@ -190,41 +176,41 @@ func TestBlockOfDeletedToken(t *testing.T) {
 		b.victimGets("2s1 2c1", http.StatusOK)
 		b.cutOff()
 		for range 2 { // before and after gossip has noticed the cut
-			b.wants("2s1 2c1", rootToken, deletion, http.StatusInternalServerError, `"consul acl token block"`)
+			b.wants("2s1 2c1", lab.RootToken, deletion, http.StatusInternalServerError, `"consul acl token block"`)
 			time.Sleep(time.Minute)
 		}
 		b.block()
 		b.victimGets("2c1", http.StatusForbidden) // an agent learns of a block when it checks a token
-		b.net.HealAll()
+		b.Net.HealAll()
 		time.Sleep(time.Minute)
-		b.wants("2c1", rootToken, deletion, http.StatusOK, "true")
+		b.wants("2c1", lab.RootToken, deletion, http.StatusOK, "true")
 		time.Sleep(time.Minute)
 		b.wants("2c1", b.admin, "GET /v1/acl/blocks", http.StatusOK, "TokenGoneTime")
 		b.cutOff()
 		b.wants("2c1", b.admin, "DELETE /v1/acl/block/"+b.victim.AccessorID, http.StatusOK, "true")
 		time.Sleep(time.Second)
-		b.wants("2s1 2c1", victimSecret, "GET /v1/agent/self", http.StatusForbidden, "")
-		b.wants("2s1 2c1", victimSecret, "PUT /v1/kv/a", http.StatusForbidden, "")
+		b.wants("2s1 2c1", lab.VictimSecret, "GET /v1/agent/self", http.StatusForbidden, "")
+		b.wants("2s1 2c1", lab.VictimSecret, "PUT /v1/kv/a", http.StatusForbidden, "")
 	})
 }
 
 // TestBlockOutlivesPromotion checks that a blocked token cannot promote its datacenter, and stays blocked when another does.
 func TestBlockOutlivesPromotion(t *testing.T) {
-	withPromotable(t, "1s1 2s1", promotable, func(s *sites) {
-		victim := s.manager("1s1", "leaked", false)
-		s.wantToken("2s1", victim, true)
-		s.down("1s1")
+	lab.WithPromotable(t, "1s1 2s1", lab.Promotable, func(s *lab.Sites) {
+		victim := s.Manager("1s1", "leaked", false)
+		s.WantToken("2s1", victim, true)
+		s.Down("1s1")
 		time.Sleep(time.Minute)
-		insist(s, "2s1", rpc.ACLBlock, &rpc.ACLBlockRequest{Target: s.asRoot().Target, Accessor: victim.AccessorID})
+		lab.Insist(s, "2s1", rpc.ACLBlock, &rpc.ACLBlockRequest{Target: s.AsRoot().Target, Accessor: victim.AccessorID})
 		asVictim := rpc.Target{Token: victim.SecretID}
-		if _, err := s.tryPromote("2s1", rpc.PromoteRequest{Target: asVictim}); !errors.Is(err, fault.Denied) {
+		if _, err := s.TryPromote("2s1", rpc.PromoteRequest{Target: asVictim}); !errors.Is(err, fault.Denied) {
 			t.Errorf("a promotion with the blocked token: %v", err)
 		}
-		s.promoteWith("2s1", rootToken)
-		s.up("1s1")
-		s.wantPrimary("1s1 2s1", "dc2")
+		s.PromoteWith("2s1", lab.RootToken)
+		s.Up("1s1")
+		s.WantPrimary("1s1 2s1", "dc2")
 		time.Sleep(time.Minute)
-		_, err := rpc.Call(s.t.Context(), s.nodes["2s1"].d.Caller(), rpc.ACLResolve, &rpc.ACLResolveRequest{Target: asVictim})
+		_, err := rpc.Call(s.T.Context(), s.Nodes["2s1"].Caller, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: asVictim})
 		if !errors.Is(err, fault.Denied) {
 			t.Errorf("the token after the promotion: %v", err)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"consul.internal/internal/snapfile"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 var backupSize = flag.Int("backup.size", 0, "MB of keys that TestBackup also saves and restores")
@@ -25,24 +26,24 @@ const backupValue = 500_000 // bytes; random values, which gzip cannot compress
 // TestBackup saves snapshots at the leader, at a follower and at a client agent during
 // writes, and restores each in an empty server.
 func TestBackup(t *testing.T) {
-	var servers []*node
+	var servers []*lab.Real
 	for i := range 3 {
 		args := []string{"-server", "-bootstrap-expect=3", fmt.Sprintf("-node=s%d", i), "-data-dir=" + t.TempDir()}
 		if i > 0 {
-			args = append(args, "-retry-join="+servers[0].addr)
+			args = append(args, "-retry-join="+servers[0].Addr)
 		}
-		servers = append(servers, launchAt(t, "WARN", harness.Loopback(t), "", args...))
+		servers = append(servers, lab.LaunchAt(t, "WARN", harness.Loopback(t), "", args...))
 	}
-	harness.Await(t, "a leader", func() bool { return leaderOf(servers[0]) != "" })
-	agents := map[string]*node{"client": launchAt(t, "WARN", harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+servers[0].addr)}
+	harness.Await(t, "a leader", func() bool { return servers[0].Leader() != "" })
+	agents := map[string]*lab.Real{"client": lab.LaunchAt(t, "WARN", harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+servers[0].Addr)}
 	for _, s := range servers {
-		if leaderOf(s) == s.addr+":8300" {
+		if s.Leader() == s.Addr+":8300" {
 			agents["leader"] = s
 		} else {
 			agents["follower"] = s
 		}
 	}
-	harness.Await(t, "its servers", func() bool { return leaderOf(agents["client"]) != "" })
+	harness.Await(t, "its servers", func() bool { return agents["client"].Leader() != "" })
 
 	want := map[string][32]byte{}
 	noise := rand.NewChaCha8([32]byte{1})
@@ -54,7 +55,7 @@ func TestBackup(t *testing.T) {
 			value := make([]byte, backupValue)
 			_, _ = noise.Read(value) // never fails
 			key := fmt.Sprintf("kept/%04d", len(want))
-			if _, err := agents["leader"].client.KV().Put(&api.KVPair{Key: key, Value: value}, nil); err != nil {
+			if _, err := agents["leader"].Client.KV().Put(&api.KVPair{Key: key, Value: value}, nil); err != nil {
 				t.Fatal(err)
 			}
 			want[key] = sha256.Sum256(value)
@@ -62,22 +63,14 @@ func TestBackup(t *testing.T) {
 		for name, n := range agents {
 			for _, query := range []string{"", "?stale"} {
 				t.Run(fmt.Sprintf("%d MB/%s%s", size, name, query), func(t *testing.T) {
-					stop := writeInBackground(t, agents["leader"].client)
-					archive := n.save(t, query)
+					stop := writeInBackground(t, agents["leader"].Client)
+					archive := save(n, t, query)
 					stop()
 					checkRestoredKeys(t, archive, want)
 				})
 			}
 		}
 	}
-}
-
-func leaderOf(n *node) string {
-	leader, err := n.client.Status().Leader()
-	if err != nil {
-		return ""
-	}
-	return leader
 }
 
 // writeInBackground writes keys in a loop until stop is called.
@@ -104,9 +97,9 @@ func writeInBackground(t *testing.T, c *api.Client) (stop func()) {
 }
 
 // save downloads a snapshot over plain HTTP, verifies it and returns it.
-func (n *node) save(t *testing.T, query string) []byte {
+func save(n *lab.Real, t *testing.T, query string) []byte {
 	t.Helper()
-	r, err := http.Get("http://" + n.addr + ":8500/v1/snapshot" + query)
+	r, err := http.Get("http://" + n.Addr + ":8500/v1/snapshot" + query)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,16 +117,16 @@ func (n *node) save(t *testing.T, query string) []byte {
 // kept/ against the hashes in want.
 func checkRestoredKeys(t *testing.T, archive []byte, want map[string][32]byte) {
 	t.Helper()
-	n := start(t, harness.Loopback(t), "-dev", "-log-level=warn")
-	if err := n.client.Snapshot().Restore(nil, bytes.NewReader(archive)); err != nil {
+	n := lab.StartReal(t, harness.Loopback(t), "-dev", "-log-level=warn")
+	if err := n.Client.Snapshot().Restore(nil, bytes.NewReader(archive)); err != nil {
 		t.Fatal(err)
 	}
-	keys, _, err := n.client.KV().Keys("kept/", "", nil)
+	keys, _, err := n.Client.KV().Keys("kept/", "", nil)
 	if err != nil || len(keys) != len(want) {
 		t.Fatalf("%d keys of %d were restored, %v", len(keys), len(want), err)
 	}
 	for _, k := range keys {
-		pair, _, err := n.client.KV().Get(k, nil)
+		pair, _, err := n.Client.KV().Get(k, nil)
 		if err != nil || pair == nil || sha256.Sum256(pair.Value) != want[k] {
 			t.Fatalf("%s was restored with another value: %v", k, err)
 		}

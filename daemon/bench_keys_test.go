@@ -8,9 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // manyConns raises the limit of connections for each address, because a benchmark opens
@@ -18,10 +20,10 @@ import (
 const manyConns = "-hcl=limits { http_max_conns_per_client = 10000 }"
 
 // spawnLeader starts a server and waits until it is the leader.
-func spawnLeader(b *testing.B, bin, addr, dir string) *proc {
-	p := spawn(b, bin, addr, dir, "-log-level=warn", manyConns)
+func spawnLeader(b *testing.B, bin, addr, dir string) *lab.Process {
+	p := lab.Spawn(b, bin, addr, dir, "-log-level=warn", manyConns)
 	harness.Await(b, "a leader", func() bool {
-		_, err := p.register("first")
+		_, err := p.Register("first")
 		return err == nil
 	})
 	return p
@@ -40,7 +42,7 @@ func millionKeys(b *testing.B) {
 	const keys, together, writers = 1_000_000, 125, 8
 	bin, dir, addr := harness.Binary(b), b.TempDir(), harness.Loopback(b)
 	p := spawnLeader(b, bin, addr, dir)
-	memory, began := rss(b, p.Cmd.Process.Pid), time.Now()
+	memory, began := lab.RSS(b, p.Cmd.Process.Pid), time.Now()
 	value := bytes.Repeat([]byte{'x'}, 100)
 	var wg sync.WaitGroup
 	for w := range writers {
@@ -50,7 +52,7 @@ func millionKeys(b *testing.B) {
 				for i := range ops {
 					ops[i] = &api.KVTxnOp{Verb: api.KVSet, Key: fmt.Sprintf("app/%03d/key-%06d", (n+i)%1000, n+i), Value: value}
 				}
-				if ok, _, _, err := p.client.KV().Txn(ops, nil); !ok || err != nil {
+				if ok, _, _, err := p.Client.KV().Txn(ops, nil); !ok || err != nil {
 					b.Errorf("transaction: %v %v", ok, err)
 					return
 				}
@@ -59,9 +61,9 @@ func millionKeys(b *testing.B) {
 	}
 	wg.Wait()
 	b.ReportMetric(time.Since(began).Seconds(), "fill-s")
-	b.ReportMetric(float64(rss(b, p.Cmd.Process.Pid)-memory)*1024/keys, "B/key")
+	b.ReportMetric(float64(lab.RSS(b, p.Cmd.Process.Pid)-memory)*1024/keys, "B/key")
 	began = time.Now()
-	snap, _, err := p.client.Snapshot().Save(nil)
+	snap, _, err := p.Client.Snapshot().Save(nil)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -74,14 +76,14 @@ func millionKeys(b *testing.B) {
 	b.ReportMetric(float64(size)/(1<<20), "snapshot-MiB")
 	p.Kill(b)
 	began = time.Now()
-	p = spawn(b, bin, addr, dir, "-log-level=warn", manyConns)
+	p = lab.Spawn(b, bin, addr, dir, "-log-level=warn", manyConns)
 	harness.Await(b, "an answer", func() bool {
 		r, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion("consul.service.consul.", dns.TypeA), addr+":8600")
 		return err == nil && len(r.Answer) == 1
 	})
 	b.ReportMetric(time.Since(began).Seconds(), "dns-restart-s")
 	harness.Await(b, "a key", func() bool {
-		e, _, err := p.client.KV().Get("app/999/key-999999", nil)
+		e, _, err := p.Client.KV().Get("app/999/key-999999", nil)
 		return err == nil && e != nil
 	})
 	b.ReportMetric(time.Since(began).Seconds(), "keys-restart-s")

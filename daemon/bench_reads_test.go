@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // BenchmarkReads measures the CPU time of all servers for one read in each consistency
@@ -24,20 +25,20 @@ func BenchmarkReads(b *testing.B) {
 func reads(b *testing.B) {
 	const rounds, perRound = 9, 4000
 	bin := harness.Binary(b)
-	var servers []*proc
+	var servers []*lab.Process
 	for i := range 3 {
 		args := []string{"-bootstrap-expect=3", fmt.Sprintf("-node=s%d", i), "-log-level=warn"}
 		if i > 0 {
-			args = append(args, "-retry-join="+servers[0].addr)
+			args = append(args, "-retry-join="+servers[0].Addr)
 		}
-		servers = append(servers, spawn(b, bin, harness.Loopback(b), b.TempDir(), args...))
+		servers = append(servers, lab.Spawn(b, bin, harness.Loopback(b), b.TempDir(), args...))
 	}
 	harness.Await(b, "a leader", func() bool {
-		_, err := servers[0].register("web")
+		_, err := servers[0].Register("web")
 		return err == nil
 	})
-	slices.SortFunc(servers, func(x, y *proc) int { // the leader comes first
-		if leaderOf(x.node) == x.addr+":8300" {
+	slices.SortFunc(servers, func(x, y *lab.Process) int { // the leader comes first
+		if x.Leader() == x.Addr+":8300" {
 			return -1
 		}
 		return 1
@@ -54,7 +55,7 @@ func reads(b *testing.B) {
 		for i, at := range []string{"leader", "follower"} {
 			for _, mode := range modes {
 				before := all()
-				get(b, "http://"+servers[i].addr+":8500/v1/health/service/web?"+mode, perRound)
+				get(b, "http://"+servers[i].Addr+":8500/v1/health/service/web?"+mode, perRound)
 				costs[at+"-"+mode] = append(costs[at+"-"+mode], float64((all()-before).Microseconds())/perRound)
 			}
 		}

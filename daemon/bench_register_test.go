@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 const (
@@ -25,19 +26,19 @@ func BenchmarkRegister(b *testing.B) {
 	bin, addr, other := harness.Binary(b), harness.Loopback(b), harness.Loopback(b)
 	server := spawnLeader(b, bin, addr, b.TempDir())
 	defer server.Kill(b)
-	client := spawn(b, bin, other, b.TempDir(), "-server=false", "-bootstrap-expect=0", "-node=node-b", "-retry-join="+addr)
+	client := lab.Spawn(b, bin, other, b.TempDir(), "-server=false", "-bootstrap-expect=0", "-node=node-b", "-retry-join="+addr)
 	defer client.Kill(b)
 	harness.Await(b, "the client in the catalog", func() bool {
-		n, _, err := server.client.Catalog().Node("node-b", nil)
+		n, _, err := server.Client.Catalog().Node("node-b", nil)
 		return err == nil && n != nil
 	})
 	for range b.N {
 		for _, at := range []struct {
 			unit string
-			p    *proc
+			p    *lab.Process
 		}{{"server", server}, {"client", client}} {
-			b.ReportMetric(registerRate(b, at.p.addr, registrars), at.unit+"/s")
-			b.ReportMetric(registerRate(b, at.p.addr, 1), at.unit+"-one-writer/s")
+			b.ReportMetric(registerRate(b, at.p.Addr, registrars), at.unit+"/s")
+			b.ReportMetric(registerRate(b, at.p.Addr, 1), at.unit+"-one-writer/s")
 		}
 	}
 }

@@ -10,9 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // BenchmarkScale registers 10,000 services with 3 instances each and 1,000 checks at a
@@ -29,12 +31,12 @@ func scale(b *testing.B) {
 	bin, dir, addr := harness.Binary(b), b.TempDir(), harness.Loopback(b)
 	// All clients connect from one address.
 	args := []string{"-log-level=warn", "-hcl=limits { http_max_conns_per_client = 10000 }"}
-	p := spawn(b, bin, addr, dir, args...)
+	p := lab.Spawn(b, bin, addr, dir, args...)
 	harness.Await(b, "a leader", func() bool {
-		_, err := p.register("first")
+		_, err := p.Register("first")
 		return err == nil
 	})
-	memory, cpu, began := rss(b, p.Cmd.Process.Pid), cpuTime(b, p.Cmd.Process.Pid), time.Now()
+	memory, cpu, began := lab.RSS(b, p.Cmd.Process.Pid), cpuTime(b, p.Cmd.Process.Pid), time.Now()
 	var wg sync.WaitGroup
 	for w := range writers {
 		wg.Go(func() {
@@ -47,7 +49,7 @@ func scale(b *testing.B) {
 				if i < checks {
 					reg.Checks = api.HealthChecks{{CheckID: "c-" + reg.Service.ID, Name: "alive", ServiceID: reg.Service.ID, Status: api.HealthPassing}}
 				}
-				if _, err := p.client.Catalog().Register(reg, nil); err != nil {
+				if _, err := p.Client.Catalog().Register(reg, nil); err != nil {
 					b.Errorf("registering %s failed: %v", name, err)
 					return
 				}
@@ -58,14 +60,14 @@ func scale(b *testing.B) {
 	const total = services * instances
 	b.ReportMetric(time.Since(began).Seconds(), "register-s")
 	b.ReportMetric(float64((cpuTime(b, p.Cmd.Process.Pid)-cpu).Microseconds())/total, "cpu-us/registration")
-	b.ReportMetric(float64(rss(b, p.Cmd.Process.Pid)-memory)/total, "KiB/instance")
+	b.ReportMetric(float64(lab.RSS(b, p.Cmd.Process.Pid)-memory)/total, "KiB/instance")
 	b.ReportMetric(float64(wakeUp(b, p, 200).Microseconds()), "wake-us(median)")
 
 	var gaps, work []time.Duration
 	for range 5 {
 		p.Kill(b)
 		began = time.Now()
-		p = spawn(b, bin, addr, dir, args...)
+		p = lab.Spawn(b, bin, addr, dir, args...)
 		harness.Await(b, "an answer", func() bool {
 			r, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion("service-9999.service.consul.", dns.TypeSRV), addr+":8600")
 			return err == nil && len(r.Answer) == instances
@@ -84,10 +86,10 @@ func scale(b *testing.B) {
 
 // wakeUp returns the median time from a change to the answer of the blocking query that
 // waits for it. Meanwhile the given number of queries is blocked on other services.
-func wakeUp(b *testing.B, p *proc, waiters int) time.Duration {
+func wakeUp(b *testing.B, p *lab.Process, waiters int) time.Duration {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
-	_, meta, err := p.client.Health().Service("service-0", "", false, nil)
+	_, meta, err := p.Client.Health().Service("service-0", "", false, nil)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -97,23 +99,23 @@ func wakeUp(b *testing.B, p *proc, waiters int) time.Duration {
 			select {
 			case <-done:
 			default:
-				_, _, _ = p.client.Health().Service(fmt.Sprintf("service-%d", 100+i), "", false, q) // blocks until the server is killed
+				_, _, _ = p.Client.Health().Service(fmt.Sprintf("service-%d", 100+i), "", false, q) // blocks until the server is killed
 			}
 		})
 	}
 	var took []time.Duration
 	for i := range 100 {
 		status := []string{api.HealthCritical, api.HealthPassing}[i%2]
-		_, meta, err := p.client.Health().Service("service-1", "", false, nil)
+		_, meta, err := p.Client.Health().Service("service-1", "", false, nil)
 		if err != nil {
 			b.Fatal(err)
 		}
 		woken := make(chan time.Time, 1)
 		go func() {
-			_, _, _ = p.client.Health().Service("service-1", "", false, &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: time.Minute})
+			_, _, _ = p.Client.Health().Service("service-1", "", false, &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: time.Minute})
 			woken <- time.Now()
 		}()
-		if _, err := p.client.Catalog().Register(&api.CatalogRegistration{
+		if _, err := p.Client.Catalog().Register(&api.CatalogRegistration{
 			Node: "node-3", SkipNodeUpdate: true,
 			Checks: api.HealthChecks{{CheckID: "c-service-1-0", Name: "alive", ServiceID: "service-1-0", Status: status}},
 		}, nil); err != nil {

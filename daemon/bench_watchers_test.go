@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 const (
@@ -102,7 +103,7 @@ func (w *watchedKey) round(b *testing.B, round int) {
 	index := w.do(b, http.MethodGet, "")
 	if round == 0 {
 		idle(b, w.pid)
-		w.memory = -rss(b, w.pid)
+		w.memory = -lab.RSS(b, w.pid)
 	}
 	for _, c := range w.conns {
 		if _, err := fmt.Fprintf(c, "GET /v1/kv/watched?index=%s&wait=5m HTTP/1.1\r\nHost: consul\r\n\r\n", index); err != nil {
@@ -111,7 +112,7 @@ func (w *watchedKey) round(b *testing.B, round int) {
 	}
 	idle(b, w.pid) // until all queries are blocked
 	if round == 0 {
-		w.memory += rss(b, w.pid)
+		w.memory += lab.RSS(b, w.pid)
 	}
 	ends := make([]time.Time, len(w.conns))
 	served := cpuTime(b, w.pid)

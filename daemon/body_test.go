@@ -1,20 +1,18 @@
 package daemon_test
 
 import (
-	"bufio"
 	"compress/gzip"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestHugeBodies sends bodies of 300 MB to every path in docs/reference/api.md, with a length,
@@ -31,9 +29,9 @@ func TestHugeBodies(t *testing.T) {
 		t.Fatalf("docs/reference/api.md names only %d paths", len(routes))
 	}
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
-	p := spawn(t, bin, addr, dir)
+	p := lab.Spawn(t, bin, addr, dir)
 	harness.Await(t, "a leader", func() bool {
-		_, err := p.register("web")
+		_, err := p.Register("web")
 		return err == nil
 	})
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -68,7 +66,7 @@ func TestHugeBodies(t *testing.T) {
 		refused++
 	}
 	const size = 300 << 20
-	before := rss(t, p.Cmd.Process.Pid)
+	before := lab.RSS(t, p.Cmd.Process.Pid)
 	for _, route := range routes {
 		path := regexp.MustCompile(":[a-z]+").ReplaceAllString(route[1], "x")
 		for method := range strings.SplitSeq(route[2], ", ") {
@@ -77,7 +75,7 @@ func TestHugeBodies(t *testing.T) {
 			send(method, path, gzipOf(size), -1, "gzip")
 		}
 	}
-	after := rss(t, p.Cmd.Process.Pid)
+	after := lab.RSS(t, p.Cmd.Process.Pid)
 	t.Logf("%d paths, %d answers 413 or 400, RSS from %d to %d KiB", len(routes), refused, before, after)
 	if after-before > 10<<10 {
 		t.Errorf("memory rose by %d KiB, at most 10 MiB", after-before)
@@ -85,7 +83,7 @@ func TestHugeBodies(t *testing.T) {
 	if refused < len(routes) {
 		t.Errorf("only %d requests were answered", refused)
 	}
-	if _, err := p.register("after"); err != nil {
+	if _, err := p.Register("after"); err != nil {
 		t.Errorf("after the flood: %v", err)
 	}
 }
@@ -112,25 +110,4 @@ func gzipOf(size int64) io.Reader {
 		_ = w.CloseWithError(err) // never fails
 	}()
 	return r
-}
-
-// rss returns the resident memory of a process in KiB.
-func rss(t testing.TB, pid int) int {
-	t.Helper()
-	f, err := os.Open(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	for s := bufio.NewScanner(f); s.Scan(); {
-		if rest, ok := strings.CutPrefix(s.Text(), "VmRSS:"); ok {
-			n, err := strconv.Atoi(strings.Fields(rest)[0])
-			if err != nil {
-				t.Fatal(err)
-			}
-			return n
-		}
-	}
-	t.Fatal("no VmRSS")
-	return 0
 }

@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestCachedReads checks that a client agent answers ?cached health queries from
@@ -13,11 +15,11 @@ import (
 // gone, with the age of the answer.
 func TestCachedReads(t *testing.T) {
 	addr := harness.Loopback(t)
-	server := start(t, addr, "-server", "-bootstrap", "-data-dir="+t.TempDir())
-	client := launchPlain(t, harness.Loopback(t), "-node=client", "-data-dir="+t.TempDir(), "-retry-join="+addr)
+	server := lab.StartReal(t, addr, "-server", "-bootstrap", "-data-dir="+t.TempDir())
+	client := lab.Launch(t, harness.Loopback(t), "", "-node=client", "-data-dir="+t.TempDir(), "-retry-join="+addr)
 	register := func(id string, port int, status string) {
 		t.Helper()
-		_, err := server.client.Catalog().Register(&api.CatalogRegistration{
+		_, err := server.Client.Catalog().Register(&api.CatalogRegistration{
 			Node: "ext", Address: "10.0.0.9", Service: &api.AgentService{ID: id, Service: "web", Port: port, Tags: []string{id}},
 			Check: &api.AgentCheck{Node: "ext", CheckID: "c-" + id, ServiceID: id, Status: status},
 		}, nil)
@@ -27,7 +29,7 @@ func TestCachedReads(t *testing.T) {
 	}
 	register("a", 1, "passing")
 	cached := func(tag string, passing bool, index uint64) ([]*api.ServiceEntry, *api.QueryMeta, error) {
-		return client.client.Health().Service("web", tag, passing, &api.QueryOptions{UseCache: true, WaitIndex: index, WaitTime: 20 * time.Second})
+		return client.Client.Health().Service("web", tag, passing, &api.QueryOptions{UseCache: true, WaitIndex: index, WaitTime: 20 * time.Second})
 	}
 	var meta *api.QueryMeta
 	harness.Await(t, "the service at the client", func() bool {
@@ -50,7 +52,7 @@ func TestCachedReads(t *testing.T) {
 	if s, _, err := cached("b", false, 0); err != nil || len(s) != 1 || s[0].Checks.AggregatedStatus() != "critical" {
 		t.Errorf("by tag: %v, %v", s, err)
 	}
-	if _, _, err := client.client.Health().Service("web", "", false, &api.QueryOptions{UseCache: true, Filter: "nonsense"}); err == nil {
+	if _, _, err := client.Client.Health().Service("web", "", false, &api.QueryOptions{UseCache: true, Filter: "nonsense"}); err == nil {
 		t.Error("an invalid filter was accepted")
 	}
 	if err := server.Close(); err != nil {

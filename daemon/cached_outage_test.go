@@ -9,16 +9,17 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
+	"consul.internal/test/lab"
 )
 
 // cachedRead performs the read of one route with ?cached, and returns the number of items in the reply.
-type cachedRead func(s *sites, key string, opts rpc.ReadOptions) (int, rpc.ReadMeta, error)
+type cachedRead func(s *lab.Sites, key string, opts rpc.ReadOptions) (int, rpc.ReadMeta, error)
 
 func cachedRoute[In, Out any](m rpc.Method[In, Out], in In, count func(*Out) int) cachedRead {
-	return func(s *sites, key string, opts rpc.ReadOptions) (int, rpc.ReadMeta, error) {
+	return func(s *lab.Sites, key string, opts rpc.ReadOptions) (int, rpc.ReadMeta, error) {
 		opts.Cached = true
 		*rpc.ReadOf(&in) = opts
-		out, err := rpc.Call(s.t.Context(), s.nodes[key].d.Caller(), m, &in)
+		out, err := rpc.Call(s.T.Context(), s.Nodes[key].Caller, m, &in)
 		if err != nil {
 			return 0, rpc.ReadMeta{}, err
 		}
@@ -48,20 +49,20 @@ func readAs(token string) rpc.ReadOptions { return rpc.ReadOptions{Target: rpc.T
 func TestCachedReadsOutliveServers(t *testing.T) {
 	hcl := func(key string) string {
 		if key == "1c2" {
-			return denying(rootToken, true) + "\n" + `acl { down_policy = "deny" }`
+			return lab.Denying(lab.RootToken, true) + "\n" + `acl { down_policy = "deny" }`
 		}
-		return denying(rootToken, true)
+		return lab.Denying(lab.RootToken, true)
 	}
-	withSites(t, "1s1 1c1 1c2", hcl, func(s *sites) {
-		s.place("1s1", "web", "10.1.0.1")
-		s.prepare("1s1", "q", query.Service{Service: "web"})
+	lab.WithSites(t, "1s1 1c1 1c2", hcl, func(s *lab.Sites) {
+		s.Place("1s1", "web", "10.1.0.1")
+		s.Prepare("1s1", "q", query.Service{Service: "web"})
 		reader := acl.Policy{Name: "reader", Rules: `service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }`}
-		own, deleted, unused := s.tokenWith("1s1", reader), s.manager("1s1", "deleted", false), s.manager("1s1", "unused", false)
+		own, deleted, unused := s.TokenWith("1s1", reader), s.Manager("1s1", "deleted", false), s.Manager("1s1", "unused", false)
 		routes := cachedRoutes()
 		want := map[string]int{}
 		for route, read := range routes {
 			for _, key := range []string{"1s1", "1c1", "1c2"} {
-				for _, token := range []string{own.SecretID, deleted.SecretID, rootToken} {
+				for _, token := range []string{own.SecretID, deleted.SecretID, lab.RootToken} {
 					n, meta, err := read(s, key, readAs(token))
 					if err != nil || (route != "health/missing" && meta.FromMemory != (key == "1s1")) {
 						t.Errorf("the first read of %s at %s: from memory %v, %v", route, key, meta.FromMemory, err)
@@ -70,16 +71,16 @@ func TestCachedReadsOutliveServers(t *testing.T) {
 				}
 			}
 		}
-		s.revoke("1s1", deleted)
+		s.Revoke("1s1", deleted)
 		time.Sleep(time.Minute)
-		if _, err := s.nodes["1c1"].d.Guard().Principal(s.t.Context(), deleted.SecretID); err == nil {
+		if _, err := s.Nodes["1c1"].Guard.Principal(s.T.Context(), deleted.SecretID); err == nil {
 			t.Error("the deleted token is still valid")
 		}
-		s.down("1s1")
+		s.Down("1s1")
 		for _, pause := range []time.Duration{5 * time.Second, 2 * time.Minute} {
 			time.Sleep(pause)
 			for route, read := range routes {
-				for _, token := range []string{own.SecretID, rootToken} { // the second is the DNS token
+				for _, token := range []string{own.SecretID, lab.RootToken} { // the second is the DNS token
 					began := time.Now()
 					n, meta, err := read(s, "1c1", readAs(token))
 					if took := time.Since(began); err != nil || n != want[route] || !meta.FromMemory || meta.Age < pause || took > time.Second {
@@ -94,7 +95,7 @@ func TestCachedReadsOutliveServers(t *testing.T) {
 					t.Errorf("%s succeeds with the token %q", route, token)
 				}
 			}
-			for _, token := range []string{own.SecretID, rootToken} {
+			for _, token := range []string{own.SecretID, lab.RootToken} {
 				if _, _, err := read(s, "1c2", readAs(token)); !errors.Is(err, fault.DownPolicy) {
 					t.Errorf("%s under the down policy deny: %v, want a denial", route, err)
 				}
@@ -105,8 +106,8 @@ func TestCachedReadsOutliveServers(t *testing.T) {
 
 // TestCachedReadsOfLostDatacenter checks that servers and client agents repeat the replies of a datacenter that is cut off.
 func TestCachedReadsOfLostDatacenter(t *testing.T) {
-	withSites(t, "1s1 1c1 2s1", nil, func(s *sites) {
-		s.place("2s1", "web", "10.2.0.1")
+	lab.WithSites(t, "1s1 1c1 2s1", nil, func(s *lab.Sites) {
+		s.Place("2s1", "web", "10.2.0.1")
 		read, remote := cachedRoutes()["health/service"], rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc2"}}
 		check := func(when string, fromMemory bool) {
 			for _, key := range []string{"1s1", "1c1"} {
@@ -116,11 +117,11 @@ func TestCachedReadsOfLostDatacenter(t *testing.T) {
 			}
 		}
 		check("connected", false)
-		s.sever("1", "2")
+		s.Sever("1", "2")
 		check("just cut off", true)
 		time.Sleep(2 * time.Minute)
 		check("cut off", true)
-		s.mend("1", "2")
+		s.Mend("1", "2")
 		time.Sleep(2 * time.Minute)
 		check("connected again", false)
 	})

@@ -17,29 +17,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/internal/tlsx"
 	"consul.internal/test/harness"
-	"github.com/hashicorp/consul/api"
+	"consul.internal/test/lab"
 )
-
-// launchWithFile starts an agent with a configuration file. The returned function
-// rewrites the file and reloads the agent.
-func launchWithFile(t *testing.T, token, config string, args ...string) (*node, func(string)) {
-	t.Helper()
-	path := write(t, filepath.Join(t.TempDir(), "a.hcl"), config)
-	n := launch(t, harness.Loopback(t), token, append(args, "-config-file="+path)...)
-	harness.Await(t, "the servers", func() bool {
-		leader, err := n.client.Status().Leader()
-		return err == nil && leader != ""
-	})
-	return n, func(config string) {
-		t.Helper()
-		write(t, path, config)
-		if err := n.client.Agent().Reload(); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
 
 // repeatUntilError repeats a request until it fails and returns the error, or nil after
 // 2,000 successes. Any machine exceeds a limit of a few requests a second with that.
@@ -52,16 +35,16 @@ func repeatUntilError(ask func() error) error {
 	return nil
 }
 
-func puts(n *node) func() error {
+func puts(n *lab.Real) func() error {
 	return func() error {
-		_, err := n.client.KV().Put(&api.KVPair{Key: "k", Value: []byte("v")}, nil)
+		_, err := n.Client.KV().Put(&api.KVPair{Key: "k", Value: []byte("v")}, nil)
 		return err
 	}
 }
 
-func gets(n *node, how api.QueryOptions) func() error {
+func gets(n *lab.Real, how api.QueryOptions) func() error {
 	return func() error {
-		_, _, err := n.client.KV().Get("k", &how)
+		_, _, err := n.Client.KV().Get("k", &how)
 		return err
 	}
 }
@@ -79,18 +62,18 @@ func requestLimits(mode string, reads, writes float64) string {
 // mode and refuses them in enforcing mode, from its own HTTP API and from a client
 // agent. A reload changes the mode and the rates.
 func TestRequestLimits(t *testing.T) {
-	server, reload := launchWithFile(t, "", requestLimits("permissive", 2, 2), "-dev", "-node=s")
-	client := launch(t, harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(),
-		"-retry-join="+server.addr, "-hcl=performance { rpc_hold_timeout = \"300ms\" }")
+	server, reload := lab.LaunchWithFile(t, "", requestLimits("permissive", 2, 2), "-dev", "-node=s")
+	client := lab.Launch(t, harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(),
+		"-retry-join="+server.Addr, "-hcl=performance { rpc_hold_timeout = \"300ms\" }")
 	harness.Await(t, "the servers", func() bool { return puts(client)() == nil })
 	for range 20 {
-		for _, n := range []*node{server, client} {
+		for _, n := range []*lab.Real{server, client} {
 			if err := errors.Join(puts(n)(), gets(n, api.QueryOptions{})(), gets(n, api.QueryOptions{AllowStale: true})()); err != nil {
 				t.Fatalf("permissive: %v", err)
 			}
 		}
 	}
-	totals := server.totals(t)
+	totals := totals(server, t)
 	for _, kind := range []string{"global/read", "global/write"} {
 		if !regexp.MustCompile(`rpc_rate_limit_exceeded\{.*limit_type="` + kind + `".*mode="permissive".*\} [1-9]`).MatchString(totals) {
 			t.Errorf("permissive: nothing was counted for %s", kind)
@@ -98,19 +81,19 @@ func TestRequestLimits(t *testing.T) {
 	}
 
 	reload(requestLimits("enforcing", -1, 2))
-	for name, n := range map[string]*node{"server": server, "client": client} {
+	for name, n := range map[string]*lab.Real{"server": server, "client": client} {
 		err := repeatUntilError(puts(n))
 		if err == nil {
 			t.Errorf("%s: no write was refused", name)
 			continue
 		}
-		refused(t, err, http.StatusServiceUnavailable, tooManyAtLeader)
+		lab.Refused(t, err, http.StatusServiceUnavailable, tooManyAtLeader)
 		if err := gets(n, api.QueryOptions{})(); err != nil {
 			t.Errorf("%s: a read, which has no limit: %v", name, err)
 		}
 	}
 	reload(requestLimits("enforcing", 2, -1))
-	for name, n := range map[string]*node{"server": server, "client": client} {
+	for name, n := range map[string]*lab.Real{"server": server, "client": client} {
 		for _, one := range []struct {
 			how    api.QueryOptions
 			status int
@@ -122,7 +105,7 @@ func TestRequestLimits(t *testing.T) {
 			if err := repeatUntilError(gets(n, one.how)); err == nil {
 				t.Errorf("%s: no read was refused (stale %v)", name, one.how.AllowStale)
 			} else {
-				refused(t, err, one.status, one.text)
+				lab.Refused(t, err, one.status, one.text)
 			}
 		}
 	}
@@ -137,18 +120,18 @@ func TestRequestLimits(t *testing.T) {
 // TestRequestLimitsOfASource checks that source_write_rate refuses only the address
 // that exceeds it.
 func TestRequestLimitsOfASource(t *testing.T) {
-	server, _ := launchWithFile(t, "", `limits { request_limits { mode = "enforcing" source_write_rate = 2 } }`, "-dev")
+	server, _ := lab.LaunchWithFile(t, "", `limits { request_limits { mode = "enforcing" source_write_rate = 2 } }`, "-dev")
 	err := repeatUntilError(puts(server))
 	if err == nil {
 		t.Fatal("no write was refused")
 	}
-	refused(t, err, http.StatusServiceUnavailable, tooManyAtLeader)
+	lab.Refused(t, err, http.StatusServiceUnavailable, tooManyAtLeader)
 	from := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context,
 		_, at string) (net.Conn, error) {
-		return fromIP("127.202.0.1").Dial(ctx, at)
+		return lab.FromIP("127.202.0.1").Dial(ctx, at)
 	}}}
 	defer from.CloseIdleConnections()
-	other, err := api.NewClient(&api.Config{Address: server.addr + ":8500", HttpClient: from})
+	other, err := api.NewClient(&api.Config{Address: server.Addr + ":8500", HttpClient: from})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,13 +143,13 @@ func TestRequestLimitsOfASource(t *testing.T) {
 // TestRPCRate checks that a client agent refuses requests above limits.rpc_rate, and
 // that a reload changes the rate.
 func TestRPCRate(t *testing.T) {
-	server := start(t, harness.Loopback(t), "-dev", "-node=s")
-	client, reload := launchWithFile(t, "", `limits { rpc_rate = 2 rpc_max_burst = 5 }`, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr)
+	server := lab.StartReal(t, harness.Loopback(t), "-dev", "-node=s")
+	client, reload := lab.LaunchWithFile(t, "", `limits { rpc_rate = 2 rpc_max_burst = 5 }`, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.Addr)
 	for name, ask := range map[string]func() error{"reads": gets(client, api.QueryOptions{}), "writes": puts(client)} {
 		if err := repeatUntilError(ask); err == nil {
 			t.Errorf("%s: none was refused", name)
 		} else {
-			refused(t, err, http.StatusTooManyRequests, "RPC rate limit exceeded")
+			lab.Refused(t, err, http.StatusTooManyRequests, "RPC rate limit exceeded")
 		}
 	}
 	if err := gets(server, api.QueryOptions{})(); err != nil {
@@ -184,10 +167,10 @@ func TestRPCRate(t *testing.T) {
 // connections of each address separately, and that a reload changes the limit.
 func TestConnectionsOfAnAddress(t *testing.T) {
 	limit := func(n int) string { return fmt.Sprintf(`limits { http_max_conns_per_client = %d }`, n) }
-	server, reload := launchWithFile(t, "", limit(50), "-dev")
+	server, reload := lab.LaunchWithFile(t, "", limit(50), "-dev")
 	hold := func(ip string) int {
 		t.Helper()
-		c, err := fromIP(ip).Dial(t.Context(), server.addr+":8500")
+		c, err := lab.FromIP(ip).Dial(t.Context(), server.Addr+":8500")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -223,16 +206,16 @@ func TestConnectionsOfAnAddress(t *testing.T) {
 // connection after their own handshake timeout, and not before.
 func TestHandshakeTimeouts(t *testing.T) {
 	dir := t.TempDir()
-	ca, caPEM := authority(t)
-	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
+	ca, caPEM := lab.Authority(t)
+	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
 	for _, c := range []struct {
 		rpc, https string
 		first      string // port whose connection must close first
 	}{{"100ms", "1h", "8300"}, {"1h", "100ms", "8501"}} {
 		addr := harness.Loopback(t)
 		of := filepath.Join(dir, c.first)
-		mint(t, of, ca, tlsx.Server, "dc1", addr)
-		start(t, addr, "-dev", "-hcl", fmt.Sprintf(`
+		lab.Mint(t, of, ca, tlsx.Server, "dc1", addr)
+		lab.StartReal(t, addr, "-dev", "-hcl", fmt.Sprintf(`
 			limits { rpc_handshake_timeout = %q https_handshake_timeout = %q }
 			ports { https = 8501 }
 			tls { https { ca_file = %q cert_file = %q key_file = %q } }`, c.rpc, c.https, caFile, filepath.Join(of, "cert.pem"), filepath.Join(of, "key.pem")))
@@ -265,10 +248,10 @@ func TestHandshakeTimeouts(t *testing.T) {
 func TestAuditEndToEnd(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "audit.json")
-	n := launchWithACLs(t, harness.Loopback(t), "-hcl", fmt.Sprintf(
+	n := lab.LaunchWithACLs(t, harness.Loopback(t), "-hcl", fmt.Sprintf(
 		`audit { enabled = true sink "s" { type = "file" format = "json" path = %q rotate_bytes = 40000 rotate_max_files = 2 delivery_guarantee = "best-effort" } }`, path))
-	reader := n.newToken(t, "reader", `key_prefix "" { policy = "read" }`)
-	root, _, err := n.client.ACL().TokenReadSelf(nil)
+	reader := n.NewToken(t, "reader", `key_prefix "" { policy = "read" }`)
+	root, _, err := n.Client.ACL().TokenReadSelf(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -276,12 +259,12 @@ func TestAuditEndToEnd(t *testing.T) {
 		_, err := c.KV().Put(&api.KVPair{Key: key, Value: []byte("s3cret-value")}, nil)
 		return err
 	}
-	if err := ask(n.client, "by-root"); err != nil {
+	if err := ask(n.Client, "by-root"); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, ask(n.with(t, reader.SecretID), "by-reader"), 403, "Permission denied")
-	refused(t, ask(n.with(t, nobodysToken), "by-nobody"), 403, "ACL not found")
-	refused(t, ask(n.with(t, ""), "by-anybody"), 403, "Permission denied")
+	lab.Refused(t, ask(n.With(t, reader.SecretID), "by-reader"), 403, "Permission denied")
+	lab.Refused(t, ask(n.With(t, lab.NobodysToken), "by-nobody"), 403, "ACL not found")
+	lab.Refused(t, ask(n.With(t, ""), "by-anybody"), 403, "Permission denied")
 	entries := func() (all []entry, text string) {
 		files, err := filepath.Glob(filepath.Join(dir, "audit*.json"))
 		if err != nil {
@@ -340,7 +323,7 @@ func TestAuditEndToEnd(t *testing.T) {
 	}
 	harness.Await(t, "the first lines gone with the oldest file", func() bool {
 		for i := range 20 {
-			if err := ask(n.client, fmt.Sprint("filler", i)); err != nil {
+			if err := ask(n.Client, fmt.Sprint("filler", i)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -350,7 +333,7 @@ func TestAuditEndToEnd(t *testing.T) {
 		return done()
 	})
 	_, text := entries()
-	for _, bad := range []string{rootToken, reader.SecretID, nobodysToken, "s3cret-value"} {
+	for _, bad := range []string{lab.RootToken, reader.SecretID, lab.NobodysToken, "s3cret-value"} {
 		if strings.Contains(text, bad) {
 			t.Errorf("the audit log contains the secret %s", bad)
 		}

@@ -16,64 +16,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 	"consul.internal/rpc/wire"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 	"consul.internal/test/stubs"
-	"github.com/hashicorp/consul/api"
 )
-
-// longAuthority returns a CA that can sign certificates that have expired or are not
-// valid yet.
-func longAuthority(t *testing.T) (*tlsx.Authority, []byte) {
-	t.Helper()
-	now := time.Now()
-	p, err := tlsx.MintAuthority(tlsx.AuthorityRequest{Domain: "consul", NotBefore: now.Add(-24 * time.Hour), NotAfter: now.Add(24 * time.Hour)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca, err := tlsx.ReadAuthority(p)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ca, p.Cert
-}
-
-// certificateOf writes a certificate of the CA and its key into dir. The certificate is
-// valid between the times from and to, relative to now.
-func certificateOf(t *testing.T, dir string, ca *tlsx.Authority, role tlsx.Role, dc string, from, to time.Duration) tls.Certificate {
-	t.Helper()
-	now := time.Now()
-	p, err := ca.Mint(tlsx.Request{
-		Role: role, Datacenter: dc, Domain: "consul", IPs: []net.IP{net.IPv4(127, 0, 0, 1)}, NotBefore: now.Add(from), NotAfter: now.Add(to),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	write(t, filepath.Join(dir, "cert.pem"), string(p.Cert))
-	write(t, filepath.Join(dir, "key.pem"), string(p.Key))
-	c, err := tls.X509KeyPair(p.Cert, p.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// fromIP is a network that dials from one address, so that the test can find the
-// connection in the log.
-type fromIP string
-
-func (f fromIP) Listen(context.Context, string) (net.Listener, error) {
-	return nil, errors.ErrUnsupported
-}
-
-func (f fromIP) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(string(f))}}
-	return d.DialContext(ctx, "tcp", addr)
-}
 
 // gossipKey is the key of the pool, which only the server has.
 const gossipKey = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
@@ -88,21 +41,21 @@ const http2 = "\xc2PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\
 // without the gossip key. The log must have a line for each attempt, but at most four.
 func TestConnectionsWithoutCertificate(t *testing.T) {
 	dir, addr := t.TempDir(), harness.Loopback(t)
-	ca, caPEM := longAuthority(t)
-	foreign, _ := longAuthority(t)
+	ca, caPEM := lab.LongAuthority(t)
+	foreign, _ := lab.LongAuthority(t)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(caPEM)
-	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
-	mint(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", addr)
-	p := spawn(t, harness.Binary(t), addr, dir, "-encrypt="+gossipKey, "-hcl="+fmt.Sprintf(`
+	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
+	lab.Mint(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", addr)
+	p := lab.Spawn(t, harness.Binary(t), addr, dir, "-encrypt="+gossipKey, "-hcl="+fmt.Sprintf(`
 tls { defaults { ca_file = %q cert_file = %q key_file = %q verify_incoming = true verify_outgoing = true } internal_rpc { verify_server_hostname = true } }
 ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.pem"), filepath.Join(dir, "server", "key.pem")))
 	harness.Await(t, "a leader", func() bool {
-		_, err := p.register("web")
+		_, err := p.Register("web")
 		return err == nil
 	})
 	const hour = time.Hour
-	own := certificateOf(t, filepath.Join(dir, "own"), ca, tlsx.Server, "dc1", -hour, hour)
+	own := lab.CertificateOf(t, filepath.Join(dir, "own"), ca, tlsx.Server, "dc1", -hour, hour)
 	strangers := []struct {
 		name string
 		ip   string
@@ -110,9 +63,9 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		let  bool // the certificate is valid
 	}{
 		{"no certificate", "127.201.0.1", nil, false},
-		{"another CA", "127.201.0.2", []tls.Certificate{certificateOf(t, filepath.Join(dir, "foreign"), foreign, tlsx.Server, "dc1", -hour, hour)}, false},
-		{"expired", "127.201.0.3", []tls.Certificate{certificateOf(t, filepath.Join(dir, "expired"), ca, tlsx.Server, "dc1", -2*hour, -hour)}, false},
-		{"not yet valid", "127.201.0.4", []tls.Certificate{certificateOf(t, filepath.Join(dir, "early"), ca, tlsx.Server, "dc1", hour, 2*hour)}, false},
+		{"another CA", "127.201.0.2", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "foreign"), foreign, tlsx.Server, "dc1", -hour, hour)}, false},
+		{"expired", "127.201.0.3", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "expired"), ca, tlsx.Server, "dc1", -2*hour, -hour)}, false},
+		{"not yet valid", "127.201.0.4", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "early"), ca, tlsx.Server, "dc1", hour, 2*hour)}, false},
 		{"valid", "127.201.0.9", []tls.Certificate{own}, true},
 	}
 	for _, s := range strangers {
@@ -124,7 +77,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		}
 		client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 			TLSClientConfig: cfg, DisableKeepAlives: true,
-			DialContext: func(ctx context.Context, _, at string) (net.Conn, error) { return fromIP(s.ip).Dial(ctx, at) },
+			DialContext: func(ctx context.Context, _, at string) (net.Conn, error) { return lab.FromIP(s.ip).Dial(ctx, at) },
 		}}
 		for _, method := range []string{http.MethodGet, http.MethodPut} {
 			req, err := http.NewRequest(method, "https://"+addr+":8501/v1/kv/secret", strings.NewReader("stolen"))
@@ -137,7 +90,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 				_ = r.Body.Close()
 			}
 		}
-		raw, err := fromIP(s.ip).Dial(t.Context(), addr+":8300")
+		raw, err := lab.FromIP(s.ip).Dial(t.Context(), addr+":8300")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +103,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		_ = c.Close()
 	}
 	for ip, text := range map[string]string{"127.201.0.5": http2, "127.201.0.6": "\xc1\x01"} { // RPC and raft without TLS
-		c, err := fromIP(ip).Dial(t.Context(), addr+":8300")
+		c, err := lab.FromIP(ip).Dial(t.Context(), addr+":8300")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +117,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 	}
 	// A certificate of the same CA for a client or for another datacenter does not
 	// allow raft connections.
-	self, err := p.client.Agent().Self()
+	self, err := p.Client.Agent().Self()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +127,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		dc   string
 	}{"127.201.0.9": {tlsx.Server, "dc1"}, "127.201.0.7": {tlsx.Server, "dc2"}, "127.201.0.8": {tlsx.Client, "dc1"}} {
 		at := filepath.Join(dir, ip)
-		certificateOf(t, at, ca, who.role, who.dc, -hour, hour)
+		lab.CertificateOf(t, at, ca, who.role, who.dc, -hour, hour)
 		s, err := tlsx.New(tlsx.Config{Datacenter: "dc1", Domain: "consul", InternalRPC: tlsx.Part{
 			CAFile: caFile, CertFile: filepath.Join(at, "cert.pem"), KeyFile: filepath.Join(at, "key.pem"), VerifyOutgoing: true,
 		}})
@@ -182,7 +135,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 			t.Fatal(err)
 		}
 		m, err := wire.New(wire.DefaultConfig(), stubs.Wire(wire.Deps{
-			Network: fromIP(ip), TLS: s.InternalRPC, NodeID: "00000000-0000-4000-8000-000000000001",
+			Network: lab.FromIP(ip), TLS: s.InternalRPC, NodeID: "00000000-0000-4000-8000-000000000001",
 		}))
 		if err != nil {
 			t.Fatal(err)
@@ -201,19 +154,19 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 	}
 	// An agent without the gossip key cannot join, in either direction.
 	keyless := harness.Loopback(t)
-	a := launchPlain(t, keyless, "-node=keyless", "-data-dir="+filepath.Join(dir, "keyless"))
-	if err := a.client.Agent().Join(addr, false); err == nil {
+	a := lab.Launch(t, keyless, "", "-node=keyless", "-data-dir="+filepath.Join(dir, "keyless"))
+	if err := a.Client.Agent().Join(addr, false); err == nil {
 		t.Error("an agent without the gossip key joined")
 	}
-	members, err := p.client.Agent().Members(false)
+	members, err := p.Client.Agent().Members(false)
 	if err != nil || len(members) != 1 {
 		t.Errorf("members %v %v", members, err)
 	}
-	nodes, _, err := p.client.Catalog().Nodes(&api.QueryOptions{Filter: `Node == "keyless"`})
+	nodes, _, err := p.Client.Catalog().Nodes(&api.QueryOptions{Filter: `Node == "keyless"`})
 	if err != nil || len(nodes) != 0 {
 		t.Errorf("nodes %v %v", nodes, err)
 	}
-	pair, _, err := p.client.KV().Get("secret", nil)
+	pair, _, err := p.Client.KV().Get("secret", nil)
 	if err != nil || pair == nil || pair.Flags != 0 || pair.CreateIndex != pair.ModifyIndex {
 		t.Errorf("the key must have one write, of the valid certificate: %+v %v", pair, err)
 	}

@@ -13,9 +13,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/internal/tlsx"
 	"consul.internal/test/harness"
-	"github.com/hashicorp/consul/api"
+	"consul.internal/test/lab"
 )
 
 // mutualTLSService is an HTTPS service that requires a client certificate of its CA.
@@ -60,15 +62,15 @@ func newMutualTLSService(t *testing.T, own tls.Certificate, callers *x509.CertPo
 // the checks present the renewed certificate.
 func TestAgentTLSForChecks(t *testing.T) {
 	dir := t.TempDir()
-	ca, caPEM := authority(t)
+	ca, caPEM := lab.Authority(t)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(caPEM)
-	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
-	service := newMutualTLSService(t, mint(t, filepath.Join(dir, "service"), ca, tlsx.Server, "dc1", "127.0.0.1"), pool)
+	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
+	service := newMutualTLSService(t, lab.Mint(t, filepath.Join(dir, "service"), ca, tlsx.Server, "dc1", "127.0.0.1"), pool)
 	at := service.Listener.Addr().String()
 	addr, own := harness.Loopback(t), filepath.Join(dir, "own")
-	mint(t, own, ca, tlsx.Server, "dc1", addr)
-	write(t, filepath.Join(dir, "conf", "agent.hcl"), fmt.Sprintf(`
+	lab.Mint(t, own, ca, tlsx.Server, "dc1", addr)
+	harness.Write(t, filepath.Join(dir, "conf", "agent.hcl"), fmt.Sprintf(`
 service { name = "web" port = 443 }
 checks = [
   { id = "http", name = "http", service_id = "web", http = "https://%[1]s/", interval = "1s" },
@@ -84,12 +86,12 @@ tls {
 	args := []string{"-server", "-bootstrap", "-data-dir=" + filepath.Join(dir, "data"), "-config-dir=" + filepath.Join(dir, "conf")}
 	ids := []string{"http", "http-any", "tcp", "h2ping-any"}
 	// judged waits until all checks have run and have the status, and returns them.
-	judged := func(n *node, status string) map[string]*api.AgentCheck {
+	judged := func(n *lab.Real, status string) map[string]*api.AgentCheck {
 		t.Helper()
 		var all map[string]*api.AgentCheck
 		harness.Await(t, "all checks "+status, func() bool {
 			var err error
-			if all, err = n.client.Agent().Checks(); err != nil {
+			if all, err = n.Client.Agent().Checks(); err != nil {
 				t.Fatal(err)
 			}
 			for _, id := range ids {
@@ -102,7 +104,7 @@ tls {
 		return all
 	}
 
-	n := start(t, addr, args...)
+	n := lab.StartReal(t, addr, args...)
 	for id, c := range judged(n, api.HealthCritical) {
 		if !strings.Contains(c.Output, "certificate") && !strings.Contains(c.Output, "handshake failure") {
 			t.Errorf("%s without the key: %q", id, c.Output)
@@ -112,14 +114,14 @@ tls {
 		t.Fatal(err)
 	}
 
-	n = start(t, addr, append(args, "-hcl=enable_agent_tls_for_checks = true")...)
+	n = lab.StartReal(t, addr, append(args, "-hcl=enable_agent_tls_for_checks = true")...)
 	judged(n, api.HealthPassing)
 	first := service.last()
-	renewed := mint(t, own, ca, tlsx.Server, "dc1", addr).Leaf.SerialNumber.String()
+	renewed := lab.Mint(t, own, ca, tlsx.Server, "dc1", addr).Leaf.SerialNumber.String()
 	if first == "" || first == renewed {
 		t.Fatalf("the service was shown %q", first)
 	}
-	if err := n.client.Agent().Reload(); err != nil {
+	if err := n.Client.Agent().Reload(); err != nil {
 		t.Fatal(err)
 	}
 	harness.Await(t, "a check with the new certificate", func() bool { return service.last() == renewed })

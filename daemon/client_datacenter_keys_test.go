@@ -3,21 +3,23 @@ package daemon_test
 import (
 	"testing"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestKeysOfDatacenter uses keys, locks, transactions, sessions and events of another
 // datacenter through the official client.
 func TestKeysOfDatacenter(t *testing.T) {
-	one := start(t, harness.Loopback(t), "-dev", "-datacenter=dc1", "-node=one")
-	two := start(t, harness.Loopback(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr)
+	one := lab.StartReal(t, harness.Loopback(t), "-dev", "-datacenter=dc1", "-node=one")
+	two := lab.StartReal(t, harness.Loopback(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.Addr)
 	w := &api.WriteOptions{Datacenter: "dc2"}
 	harness.Await(t, "a route to dc2", func() bool {
-		list, _, err := one.client.Catalog().Nodes(&api.QueryOptions{Datacenter: "dc2"})
+		list, _, err := one.Client.Catalog().Nodes(&api.QueryOptions{Datacenter: "dc2"})
 		return err == nil && len(list) == 1
 	})
-	kv, sessions := one.client.KV(), one.client.Session()
+	kv, sessions := one.Client.KV(), one.Client.Session()
 	if _, err := kv.Put(&api.KVPair{Key: "a/b", Value: []byte("v"), Flags: 7}, w); err != nil {
 		t.Fatal(err)
 	}
@@ -56,34 +58,34 @@ func TestKeysOfDatacenter(t *testing.T) {
 	if done, _, err := kv.Acquire(&api.KVPair{Key: "lock", Session: id}, w); err != nil || !done {
 		t.Fatalf("acquire: %v, %v", done, err)
 	}
-	if e, _, err := two.client.KV().Get("lock", nil); err != nil || e == nil || e.Session != id {
+	if e, _, err := two.Client.KV().Get("lock", nil); err != nil || e == nil || e.Session != id {
 		t.Errorf("the lock in dc2: %v, %v", e, err)
 	}
 	if _, err := sessions.Destroy(id, w); err != nil {
 		t.Error(err)
 	}
-	if e, _, err := two.client.KV().Get("lock", nil); err != nil || e != nil {
+	if e, _, err := two.Client.KV().Get("lock", nil); err != nil || e != nil {
 		t.Errorf("after the session's end: %v, %v", e, err)
 	}
 	if _, err := kv.DeleteTree("a/", w); err != nil {
 		t.Error(err)
 	}
-	if e, _, err := two.client.KV().Get("a/b", nil); err != nil || e != nil {
+	if e, _, err := two.Client.KV().Get("a/b", nil); err != nil || e != nil {
 		t.Errorf("after the deletion: %v, %v", e, err)
 	}
-	if _, _, err := one.client.Event().Fire(&api.UserEvent{Name: "deploy", Payload: []byte("x")}, w); err != nil {
+	if _, _, err := one.Client.Event().Fire(&api.UserEvent{Name: "deploy", Payload: []byte("x")}, w); err != nil {
 		t.Fatal(err)
 	}
 	harness.Await(t, "the event", func() bool {
-		list, _, err := two.client.Event().List("deploy", nil)
+		list, _, err := two.Client.Event().List("deploy", nil)
 		return err == nil && len(list) == 1 && string(list[0].Payload) == "x"
 	})
-	if list, _, err := one.client.Event().List("deploy", nil); err != nil || len(list) != 0 {
+	if list, _, err := one.Client.Event().List("deploy", nil); err != nil || len(list) != 0 {
 		t.Errorf("dc1 has the event of dc2: %v, %v", list, err)
 	}
 	if _, err := kv.Put(&api.KVPair{Key: "k"}, &api.WriteOptions{Datacenter: "dc9"}); err == nil {
 		t.Error("a write to an unknown datacenter succeeded")
 	} else {
-		refused(t, err, 500, "No path to datacenter")
+		lab.Refused(t, err, 500, "No path to datacenter")
 	}
 }

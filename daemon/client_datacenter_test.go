@@ -6,22 +6,24 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestClientDatacenter calls the official client's methods with Datacenter set, and
 // checks that each reads or changes that datacenter and not the agent's own.
 func TestClientDatacenter(t *testing.T) {
-	one := start(t, harness.Loopback(t), "-dev", "-datacenter=dc1", "-node=one")
-	two := start(t, harness.Loopback(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.addr)
+	one := lab.StartReal(t, harness.Loopback(t), "-dev", "-datacenter=dc1", "-node=one")
+	two := lab.StartReal(t, harness.Loopback(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.Addr)
 	r, w := &api.QueryOptions{Datacenter: "dc2"}, &api.WriteOptions{Datacenter: "dc2"}
 	harness.Await(t, "a route to dc2", func() bool {
-		list, _, err := one.client.Catalog().Nodes(r)
+		list, _, err := one.Client.Catalog().Nodes(r)
 		return err == nil && len(list) == 1
 	})
 
-	catalog, health := one.client.Catalog(), one.client.Health()
+	catalog, health := one.Client.Catalog(), one.Client.Health()
 	_, err := catalog.Register(&api.CatalogRegistration{
 		Datacenter: "dc2", Node: "ext", Address: "10.0.0.9",
 		Service: &api.AgentService{Service: "db", Port: 80, Tags: []string{"a"}},
@@ -33,11 +35,11 @@ func TestClientDatacenter(t *testing.T) {
 	if here, _, err := catalog.Service("db", "", nil); err != nil || len(here) != 0 {
 		t.Errorf("dc1 has the service of dc2: %v, %v", here, err)
 	}
-	if there, _, err := two.client.Catalog().Service("db", "", nil); err != nil || len(there) != 1 {
+	if there, _, err := two.Client.Catalog().Service("db", "", nil); err != nil || len(there) != 1 {
 		t.Errorf("dc2 has %v, %v", there, err)
 	}
 
-	services := good2(catalog.Services(r))(t)
+	services := lab.Good2(catalog.Services(r))(t)
 	if services["db"] == nil {
 		t.Errorf("services: %v", services)
 	}
@@ -79,24 +81,21 @@ func TestClientDatacenter(t *testing.T) {
 	if _, err := catalog.Deregister(&api.CatalogDeregistration{Datacenter: "dc2", Node: "ext"}, w); err != nil {
 		t.Error(err)
 	}
-	if there, _, err := two.client.Catalog().Node("ext", nil); err != nil || there != nil {
+	if there, _, err := two.Client.Catalog().Node("ext", nil); err != nil || there != nil {
 		t.Errorf("dc2 still has the deregistered node: %v, %v", there, err)
 	}
 	unknown := &api.QueryOptions{Datacenter: "dc9"}
 	_, _, err = catalog.Nodes(unknown)
-	refused(t, err, 500, "No path to datacenter")
+	lab.Refused(t, err, 500, "No path to datacenter")
 	_, _, err = health.Service("db", "", false, unknown)
-	refused(t, err, 500, "No path to datacenter")
-	_, _, err = one.client.ConfigEntries().List(api.ServiceDefaults, unknown)
-	refused(t, err, 500, "No path to datacenter")
+	lab.Refused(t, err, 500, "No path to datacenter")
+	_, _, err = one.Client.ConfigEntries().List(api.ServiceDefaults, unknown)
+	lab.Refused(t, err, 500, "No path to datacenter")
 }
 
-// good2 is good for methods that also return query metadata.
-func good2[T any](v T, _ *api.QueryMeta, err error) func(*testing.T) T { return good(v, err) }
-
-func walkQueries(t *testing.T, one, two *node, r *api.QueryOptions, w *api.WriteOptions) {
+func walkQueries(t *testing.T, one, two *lab.Real, r *api.QueryOptions, w *api.WriteOptions) {
 	t.Helper()
-	q := one.client.PreparedQuery()
+	q := one.Client.PreparedQuery()
 	id, _, err := q.Create(&api.PreparedQueryDefinition{Name: "q", Service: api.ServiceQuery{Service: "db"}}, w)
 	if err != nil {
 		t.Fatal(err)
@@ -119,22 +118,22 @@ func walkQueries(t *testing.T, one, two *node, r *api.QueryOptions, w *api.Write
 	if _, err := q.Delete(id, w); err != nil {
 		t.Error(err)
 	}
-	if left, _, err := two.client.PreparedQuery().List(nil); err != nil || len(left) != 0 {
+	if left, _, err := two.Client.PreparedQuery().List(nil); err != nil || len(left) != 0 {
 		t.Errorf("queries left: %v, %v", left, err)
 	}
 }
 
-func walkOperator(t *testing.T, one, two *node, r *api.QueryOptions) {
+func walkOperator(t *testing.T, one, two *lab.Real, r *api.QueryOptions) {
 	t.Helper()
-	leader, err := one.client.Status().LeaderWithQueryOptions(r)
-	if err != nil || !strings.HasPrefix(leader, two.addr) {
+	leader, err := one.Client.Status().LeaderWithQueryOptions(r)
+	if err != nil || !strings.HasPrefix(leader, two.Addr) {
 		t.Errorf("leader %q, %v", leader, err)
 	}
-	peers, err := one.client.Status().PeersWithQueryOptions(r)
-	if err != nil || len(peers) != 1 || !strings.HasPrefix(peers[0], two.addr) {
+	peers, err := one.Client.Status().PeersWithQueryOptions(r)
+	if err != nil || len(peers) != 1 || !strings.HasPrefix(peers[0], two.Addr) {
 		t.Errorf("peers %v, %v", peers, err)
 	}
-	op := one.client.Operator()
+	op := one.Client.Operator()
 	raft, err := op.RaftGetConfiguration(r)
 	if err != nil || len(raft.Servers) != 1 || raft.Servers[0].Node != "two" {
 		t.Errorf("raft: %+v, %v", raft, err)
@@ -147,8 +146,8 @@ func walkOperator(t *testing.T, one, two *node, r *api.QueryOptions) {
 	if err := op.AutopilotSetConfiguration(cfg, &api.WriteOptions{Datacenter: "dc2"}); err != nil {
 		t.Error(err)
 	}
-	there, err := two.client.Operator().AutopilotGetConfiguration(nil)
-	here, errHere := one.client.Operator().AutopilotGetConfiguration(nil)
+	there, err := two.Client.Operator().AutopilotGetConfiguration(nil)
+	here, errHere := one.Client.Operator().AutopilotGetConfiguration(nil)
 	if err := errors.Join(err, errHere); err != nil || there.MaxTrailingLogs != 321 || here.MaxTrailingLogs == 321 {
 		t.Errorf("autopilot: dc2 has %+v, dc1 has %+v, %v", there, here, err)
 	}
@@ -162,17 +161,17 @@ func walkOperator(t *testing.T, one, two *node, r *api.QueryOptions) {
 	if u, _, err := op.Usage(r); err != nil || len(u.Usage) == 0 {
 		t.Errorf("usage: %+v, %v", u, err)
 	}
-	if _, _, err := one.client.Coordinate().Nodes(r); err != nil {
+	if _, _, err := one.Client.Coordinate().Nodes(r); err != nil {
 		t.Error(err)
 	}
-	if _, _, err := one.client.Coordinate().Node("two", r); err != nil && !strings.Contains(err.Error(), "404") {
+	if _, _, err := one.Client.Coordinate().Node("two", r); err != nil && !strings.Contains(err.Error(), "404") {
 		t.Error(err)
 	}
 }
 
-func walkConfig(t *testing.T, one, two *node, r *api.QueryOptions, w *api.WriteOptions) {
+func walkConfig(t *testing.T, one, two *lab.Real, r *api.QueryOptions, w *api.WriteOptions) {
 	t.Helper()
-	c := one.client.ConfigEntries()
+	c := one.Client.ConfigEntries()
 	if done, _, err := c.Set(&api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: "db", Protocol: "http"}, w); err != nil || !done {
 		t.Fatal(done, err)
 	}
@@ -195,10 +194,10 @@ func walkConfig(t *testing.T, one, two *node, r *api.QueryOptions, w *api.WriteO
 	if _, err := c.Delete(api.ServiceDefaults, "db", w); err != nil {
 		t.Error(err)
 	}
-	if left, _, err := two.client.ConfigEntries().List(api.ServiceDefaults, nil); err != nil || len(left) != 0 {
+	if left, _, err := two.Client.ConfigEntries().List(api.ServiceDefaults, nil); err != nil || len(left) != 0 {
 		t.Errorf("left: %v, %v", left, err)
 	}
-	dcs, err := one.client.Catalog().Datacenters()
+	dcs, err := one.Client.Catalog().Datacenters()
 	if err != nil || !slices.Equal(dcs, []string{"dc1", "dc2"}) {
 		t.Errorf("datacenters: %v, %v", dcs, err)
 	}

@@ -5,16 +5,18 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestOfficialClient registers a service, fails its check and deregisters it with the
 // official client, and checks what the catalog, DNS and a blocking query return.
 func TestOfficialClient(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	agent, health := n.client.Agent(), n.client.Health()
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	agent, health := n.Client.Agent(), n.Client.Health()
 
 	before, meta, err := health.Service("web", "", false, nil)
 	if err != nil || len(before) != 0 {
@@ -45,14 +47,14 @@ func TestOfficialClient(t *testing.T) {
 		t.Errorf("entry %+v %+v", e.Service, e.Node)
 	}
 	harness.Await(t, "the service passing in DNS", func() bool {
-		return len(n.dig(t, "web.service.dc1.consul.", dns.TypeSRV).Answer) == 1
+		return len(n.Dig(t, "web.service.dc1.consul.", dns.TypeSRV).Answer) == 1
 	})
 
 	if err := agent.FailTTL("service:web-1", "down"); err != nil {
 		t.Fatal(err)
 	}
 	harness.Await(t, "the service gone from DNS", func() bool {
-		return n.dig(t, "web.service.consul.", dns.TypeA).Rcode == dns.RcodeNameError
+		return n.Dig(t, "web.service.consul.", dns.TypeA).Rcode == dns.RcodeNameError
 	})
 	passing, _, err := health.Service("web", "", true, nil)
 	if err != nil || len(passing) != 0 {
@@ -62,7 +64,7 @@ func TestOfficialClient(t *testing.T) {
 	if err != nil || len(checks) != 1 || checks[0].Output != "down" {
 		t.Errorf("critical checks: %v, %v", checks, err)
 	}
-	services, _, err := n.client.Catalog().Services(&api.QueryOptions{Filter: `"v1" in ServiceTags`})
+	services, _, err := n.Client.Catalog().Services(&api.QueryOptions{Filter: `"v1" in ServiceTags`})
 	if err != nil || len(services) != 1 || !slices.Equal(services["web"], []string{"v1"}) {
 		t.Errorf("services: %v, %v", services, err)
 	}
@@ -72,7 +74,7 @@ func TestOfficialClient(t *testing.T) {
 	if self, err := agent.Self(); err != nil || self["Config"]["NodeName"] != "node-a" {
 		t.Errorf("self: %v, %v", self["Config"], err)
 	}
-	if members, err := agent.Members(false); err != nil || len(members) != 1 || members[0].Addr != n.addr {
+	if members, err := agent.Members(false); err != nil || len(members) != 1 || members[0].Addr != n.Addr {
 		t.Errorf("members: %v, %v", members, err)
 	}
 
@@ -80,7 +82,7 @@ func TestOfficialClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	harness.Await(t, "the service gone from the catalog", func() bool {
-		left, _, err := n.client.Catalog().Service("web", "", nil)
+		left, _, err := n.Client.Catalog().Service("web", "", nil)
 		return err == nil && len(left) == 0
 	})
 }
@@ -88,10 +90,10 @@ func TestOfficialClient(t *testing.T) {
 // TestBlockingWakesOnlyForItsOwn checks that a change of another service does not end a
 // blocking query, and that the query returns the unchanged index after its wait time.
 func TestBlockingWakesOnlyForItsOwn(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
 	register := func(service string) {
 		t.Helper()
-		_, err := n.client.Catalog().Register(&api.CatalogRegistration{
+		_, err := n.Client.Catalog().Register(&api.CatalogRegistration{
 			Node: "ext", Address: "10.0.0.1", Service: &api.AgentService{Service: service, Port: 1},
 		}, nil)
 		if err != nil {
@@ -99,13 +101,13 @@ func TestBlockingWakesOnlyForItsOwn(t *testing.T) {
 		}
 	}
 	register("mine")
-	_, meta, err := n.client.Catalog().Service("mine", "", nil)
+	_, meta, err := n.Client.Catalog().Service("mine", "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan *api.QueryMeta, 1)
 	go func() {
-		_, m, err := n.client.Catalog().Service("mine", "", &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: 300 * time.Millisecond})
+		_, m, err := n.Client.Catalog().Service("mine", "", &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: 300 * time.Millisecond})
 		if err != nil {
 			t.Error(err)
 		}

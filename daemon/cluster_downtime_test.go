@@ -8,16 +8,17 @@ import (
 	"time"
 
 	"consul.internal/store"
+	"consul.internal/test/lab"
 )
 
 // age records in the data directory of a stopped server that it last ran the given time ago.
-func (n *labNode) age(downtime string) error {
+func age(n *lab.Node, downtime string) error {
 	d, err := time.ParseDuration(downtime)
 	if err != nil {
 		return err
 	}
-	n.end.Wait()
-	path := filepath.Join(n.dir, "server_metadata.json")
+	n.AwaitExit()
+	path := filepath.Join(n.Dir(), "server_metadata.json")
 	if _, err := os.Stat(path); err != nil {
 		return errors.New("the server has not saved when it last ran")
 	}
@@ -25,20 +26,20 @@ func (n *labNode) age(downtime string) error {
 }
 
 // recoverAlone makes a stopped server the only voter, as "consul operator raft recover" does.
-func (n *labNode) recoverAlone() error {
-	n.end.Wait()
-	r, err := store.OpenRecovery(n.dir)
+func recoverAlone(n *lab.Node) error {
+	n.AwaitExit()
+	r, err := store.OpenRecovery(n.Dir())
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.Write([]store.Peer{{ID: n.id, Address: n.ip + ":8300"}}), r.Close())
+	return errors.Join(r.Write([]store.Peer{{ID: n.ID, Address: n.IP + ":8300"}}), r.Close())
 }
 
 // leaders returns the servers that believe that they lead, or "none".
-func (c *cluster) leaders() (names []string) {
-	for _, n := range c.running(true) {
-		if n.d.Store().IsLeader() {
-			names = append(names, n.key)
+func leaders(c *lab.Cluster) (names []string) {
+	for _, n := range c.Running(true) {
+		if n.Store.IsLeader() {
+			names = append(names, n.Key)
 		}
 	}
 	if len(names) == 0 {

@@ -12,25 +12,19 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/agent"
-	"consul.internal/dnsserver/authdns"
 	"consul.internal/gossip"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/rpc"
+	"consul.internal/test/lab"
 )
 
-// queryTimeout is the time that the DNS server gives a query for the own datacenter.
-const queryTimeout = 100 * time.Millisecond
-
-// dig resolves a name at an agent as its DNS server does. It returns the response code,
+// dig asks an agent for a name. It returns the response code,
 // "stale" if the answer is marked so, and the types and data of the records.
-func (c *cluster) dig(n *labNode, name string, qtype uint16) string {
-	z := authdns.New(authdns.Options{Settings: authdns.Settings{Domain: "consul.", Datacenter: "dc1"}}, n.d.Names(), func(int, func(i, j int)) {})
-	ctx, cancel := context.WithTimeout(c.t.Context(), queryTimeout)
-	defer cancel()
-	r := z.Answer(ctx, z.Parse(dns.Fqdn(name)), qtype)
+func dig(n *lab.Node, name string, qtype uint16) string {
+	r := n.Dig(name, qtype)
 	out := dns.RcodeToString[r.Rcode]
-	if r.Stale {
+	if lab.IsStale(r) {
 		out += " stale"
 	}
 	var records []string
@@ -44,8 +38,8 @@ func (c *cluster) dig(n *labNode, name string, qtype uint16) string {
 
 // members returns the name, role and status of each LAN pool member as an agent sees
 // it.
-func (c *cluster) members(n *labNode) []string {
-	pool := n.d.Pool()
+func members(c *lab.Cluster, n *lab.Node) []string {
+	pool := n.Pools.LAN()
 	if pool == nil {
 		return []string{"no pool"}
 	}
@@ -61,8 +55,8 @@ func (c *cluster) members(n *labNode) []string {
 	return out
 }
 
-func alive(n *labNode) (count int) {
-	for _, m := range n.d.Pool().Members() {
+func alive(n *lab.Node) (count int) {
+	for _, m := range n.Pools.LAN().Members() {
 		if m.Status == gossip.StatusAlive {
 			count++
 		}
@@ -72,48 +66,26 @@ func alive(n *labNode) (count int) {
 
 // peers returns the raft servers as an agent reads them, each with "voter" or
 // "non-voter".
-func (c *cluster) peers(n *labNode) []string { return c.peersWith(n, "") }
-
-func (c *cluster) peersWith(n *labNode, token string) []string {
-	in := &rpc.RaftConfigurationRequest{}
-	in.Consistency, in.Token = rpc.Stale, token
-	out, err := rpc.Call(c.t.Context(), n.d.Caller(), rpc.RaftConfiguration, in)
-	if err != nil {
-		return []string{"error: " + err.Error()}
-	}
-	var lines []string
-	for _, s := range out.Servers {
-		what := "voter"
-		if !s.Voter {
-			what = "non-voter"
-		}
-		lines = append(lines, s.Node+" "+what)
-	}
-	for _, name := range out.Foreign {
-		lines = append(lines, name+" foreign")
-	}
-	slices.Sort(lines)
-	return lines
-}
+func peers(c *lab.Cluster, n *lab.Node) []string { return c.PeersWith(n, "") }
 
 func stale() rpc.ReadOptions { return rpc.ReadOptions{Consistency: rpc.Stale} }
 
-// catalog returns a line for each node of the catalog as an agent reads it: the name,
+// catalogAt returns a line for each node of the catalog as an agent reads it: the name,
 // the status of serfHealth, and the services with the status of their checks.
-func (c *cluster) catalog(n *labNode, how rpc.Consistency) ([]string, error) {
+func catalogAt(c *lab.Cluster, n *lab.Node, how rpc.Consistency) ([]string, error) {
 	opt := rpc.ReadOptions{Consistency: how}
-	nodes, err := rpc.Call(c.t.Context(), n.d.Caller(), rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opt})
+	nodes, err := rpc.Call(c.T.Context(), n.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opt})
 	if err != nil {
 		return nil, err
 	}
-	states, err := rpc.Call(c.t.Context(), n.d.Caller(), rpc.HealthState, &rpc.StateRequest{ReadOptions: opt, State: catalog.Any})
+	states, err := rpc.Call(c.T.Context(), n.Caller, rpc.HealthState, &rpc.StateRequest{ReadOptions: opt, State: catalog.Any})
 	if err != nil {
 		return nil, err
 	}
 	var out []string
 	for _, one := range nodes.Nodes {
 		if one.Address == putAddress {
-			continue // written by put; there are hundreds of them
+			continue // written by putNode; there are hundreds of them
 		}
 		line := one.Name
 		for _, check := range states.Checks {
@@ -121,7 +93,7 @@ func (c *cluster) catalog(n *labNode, how rpc.Consistency) ([]string, error) {
 				line += " " + string(check.Status)
 			}
 		}
-		full, err := rpc.Call(c.t.Context(), n.d.Caller(), rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: opt, Node: one.Name})
+		full, err := rpc.Call(c.T.Context(), n.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: opt, Node: one.Name})
 		if err != nil {
 			return nil, err
 		}
@@ -139,20 +111,20 @@ func (c *cluster) catalog(n *labNode, how rpc.Consistency) ([]string, error) {
 }
 
 // dump returns a server's whole catalog as JSON, indexes included.
-func (c *cluster) dump(n *labNode) string {
-	s := n.d.Store()
+func dump(c *lab.Cluster, n *lab.Node) string {
+	s := n.Store
 	var all []any
-	ctx := c.t.Context()
-	nodes, err := rpc.Call(ctx, n.d.Caller(), rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: stale()})
+	ctx := c.T.Context()
+	nodes, err := rpc.Call(ctx, n.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: stale()})
 	if err != nil {
 		return err.Error()
 	}
 	for _, one := range nodes.Nodes {
-		full, err := rpc.Call(ctx, n.d.Caller(), rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: stale(), Node: one.Name})
+		full, err := rpc.Call(ctx, n.Caller, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: stale(), Node: one.Name})
 		if err != nil {
 			return err.Error()
 		}
-		states, err := rpc.Call(ctx, n.d.Caller(), rpc.HealthNode, &rpc.NodeRequest{ReadOptions: stale(), Node: one.Name})
+		states, err := rpc.Call(ctx, n.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: stale(), Node: one.Name})
 		if err != nil {
 			return err.Error()
 		}
@@ -166,20 +138,20 @@ func (c *cluster) dump(n *labNode) string {
 }
 
 // same reports whether all servers hold the same catalog. They have 3 s to catch up.
-func (c *cluster) same() string {
-	servers := c.running(true)
+func same(c *lab.Cluster) string {
+	servers := c.Running(true)
 	dumps := make([]string, len(servers))
-	equal := c.await(3*time.Second, func() bool {
+	equal := c.Await(3*time.Second, func() bool {
 		for i, n := range servers {
-			dumps[i] = c.dump(n)
+			dumps[i] = dump(c, n)
 		}
 		return len(slices.Compact(slices.Clone(dumps))) == 1
 	})
 	var names []string
 	for i, n := range servers {
-		names = append(names, n.key)
+		names = append(names, n.Key)
 		if !equal {
-			c.t.Logf("%s holds %s", n.key, dumps[i])
+			c.T.Logf("%s holds %s", n.Key, dumps[i])
 		}
 	}
 	if !equal {
@@ -189,20 +161,20 @@ func (c *cluster) same() string {
 }
 
 // register registers a service with a passing TTL check at an agent.
-func (n *labNode) register(name string, port int) error {
-	return n.d.Local().RegisterService(context.Background(), &definition.Service{
+func register(n *lab.Node, name string, port int) error {
+	return n.Local.RegisterService(context.Background(), &definition.Service{
 		Name: name, Port: port, Checks: []definition.Check{{TTL: 24 * time.Hour, Status: catalog.Passing}},
 	}, agent.RegisterOptions{})
 }
 
-// putAddress is the address of all nodes that put writes.
+// putAddress is the address of all nodes that putNode writes.
 const putAddress = "192.0.2.1"
 
-// put registers a node in the catalog through an agent.
-func (c *cluster) put(n *labNode, name string) error {
-	ctx, cancel := context.WithTimeout(c.t.Context(), 15*time.Second)
+// putNode registers a node in the catalog through an agent.
+func putNode(c *lab.Cluster, n *lab.Node, name string) error {
+	ctx, cancel := context.WithTimeout(c.T.Context(), 15*time.Second)
 	defer cancel()
-	_, err := rpc.Call(ctx, n.d.Caller(), rpc.CatalogRegister, &rpc.RegisterRequest{
+	_, err := rpc.Call(ctx, n.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{
 		Registration: catalog.Registration{Node: &catalog.Node{Name: name, Address: putAddress}},
 	})
 	return err
@@ -217,17 +189,18 @@ type prober struct {
 	wg    sync.WaitGroup
 }
 
-func (c *cluster) probe(n *labNode, name string, qtype uint16, want string) *prober {
+func probe(c *lab.Cluster, n *lab.Node, name string, qtype uint16, want string) *prober {
 	a := &prober{wrong: map[string]int{}}
+	c.T.Cleanup(a.halt)
 	a.wg.Go(func() {
 		for {
 			a.mu.Lock()
 			quit := a.quit
 			a.mu.Unlock()
-			if quit || n.d == nil {
+			if quit || n.Agent == nil {
 				return
 			}
-			got := strings.Replace(c.dig(n, name, qtype), " stale", "", 1)
+			got := strings.Replace(dig(n, name, qtype), " stale", "", 1)
 			a.mu.Lock()
 			a.asked++
 			if got != want {
@@ -257,19 +230,20 @@ type writer struct {
 	wg     sync.WaitGroup
 }
 
-func (c *cluster) writeNodes(n *labNode, round int) *writer {
+func writeNodes(c *lab.Cluster, n *lab.Node, round int) *writer {
 	s := &writer{errors: map[string]int{}}
+	c.T.Cleanup(s.halt)
 	s.wg.Go(func() {
 		last := time.Now()
 		for i := 0; ; i++ {
 			s.mu.Lock()
 			quit := s.quit
 			s.mu.Unlock()
-			if quit || n.d == nil {
+			if quit || n.Agent == nil {
 				return
 			}
 			name := fmt.Sprintf("w%d-%d", round, i)
-			err := c.put(n, name)
+			err := putNode(c, n, name)
 			s.mu.Lock()
 			if err == nil {
 				s.acked = append(s.acked, name)

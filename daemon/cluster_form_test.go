@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 var allOrders = flag.Bool("cluster.all", false, "form the cluster in all 120 start orders, with data directories too; else in every fifth, in memory")
@@ -54,7 +54,7 @@ func TestFormsInEveryOrder(t *testing.T) {
 		// With pauses, agents also try to join machines that have not started yet.
 		pause := []time.Duration{0, 300 * time.Millisecond, 2 * time.Second}[i%3]
 		carrier := fmt.Sprintf("s%d", 1+i/3%3) // the server that sets bootstrap_expect
-		synctest.Test(t, func(t *testing.T) {
+		lab.Bubble(t, func(t *testing.T) {
 			took := form(t, order, carrier, pause, !*allOrders)
 			worst = max(worst, took)
 			ran++
@@ -65,48 +65,48 @@ func TestFormsInEveryOrder(t *testing.T) {
 
 func form(t *testing.T, order []string, carrier string, pause time.Duration, memory bool) time.Duration {
 	what := fmt.Sprintf("order %s, pause %v, %s expects", strings.Join(order, " "), pause, carrier)
-	c := newCluster(t)
+	c := lab.NewCluster(t)
 	for _, key := range []string{"s1", "s2", "s3", "c1", "c2"} {
-		d := spec{key: key, server: key[0] == 's', memory: memory, join: []string{"s1"}}
+		d := lab.Spec{Key: key, Server: key[0] == 's', Memory: memory, Join: []string{"s1"}}
 		if key == carrier {
-			d.expect = 3
+			d.Expect = 3
 		}
-		c.add(d)
+		c.Add(d)
 	}
 	for i, key := range order {
 		if i > 0 {
 			time.Sleep(pause)
 		}
-		if err := c.start(c.nodes[key]); err != nil {
+		if err := c.Start(c.Nodes[key]); err != nil {
 			t.Fatal(err)
 		}
 	}
 	began := time.Now()
 	voters := []string{"s1 voter", "s2 voter", "s3 voter"}
 	complete := "c1 passing|c2 passing|s1 passing consul|s2 passing consul|s3 passing consul"
-	formed := c.await(formTime, func() bool {
-		if len(c.clusterIDs()) > 1 {
+	formed := c.Await(formTime, func() bool {
+		if len(c.ClusterIDs()) > 1 {
 			t.Fatalf("%s: two clusters", what)
 		}
-		if c.leader() == nil {
+		if c.Leader() == nil {
 			return false
 		}
-		for _, n := range c.running(false) {
-			if alive(n) != 5 || !slices.Equal(c.peers(n), voters) {
+		for _, n := range c.Running(false) {
+			if alive(n) != 5 || !slices.Equal(peers(c, n), voters) {
 				return false
 			}
 		}
-		in, err := c.catalog(c.nodes["c2"], 0)
+		in, err := catalogAt(c, c.Nodes["c2"], 0)
 		return err == nil && strings.Join(in, "|") == complete
 	})
 	took := time.Since(began)
 	if !formed {
 		t.Errorf("%s: not formed within %v", what, formTime)
-		for _, n := range c.running(false) {
-			t.Logf("%s has the members %v and the raft servers %v", n.key, c.members(n), c.peers(n))
+		for _, n := range c.Running(false) {
+			t.Logf("%s has the members %v and the raft servers %v", n.Key, members(c, n), peers(c, n))
 		}
 	}
-	if ids := c.clusterIDs(); len(ids) != 1 {
+	if ids := c.ClusterIDs(); len(ids) != 1 {
 		t.Errorf("%s: cluster IDs %v", what, ids)
 	}
 	return took

@@ -3,32 +3,32 @@ package daemon_test
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/rpc"
+	"consul.internal/test/lab"
 )
 
 // TestKeyringAfterDeath checks that an operation on the gossip keys names only the member
 // that has just died, although waiting for it takes longer than other calls may.
 func TestKeyringAfterDeath(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+	lab.Bubble(t, func(t *testing.T) {
+		c := lab.NewCluster(t)
 		key := []string{"-encrypt=pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="}
-		c.add(spec{key: "s1", server: true, bootstrap: true, flags: key})
-		dead := c.add(spec{key: "dead", server: true, join: []string{"s1"}, flags: key})
-		client := c.add(spec{key: "c1", join: []string{"s1"}, flags: key})
-		for _, name := range c.order {
-			if err := c.start(c.nodes[name]); err != nil {
+		c.Add(lab.Spec{Key: "s1", Server: true, Bootstrap: true, Flags: key})
+		dead := c.Add(lab.Spec{Key: "dead", Server: true, Join: []string{"s1"}, Flags: key})
+		client := c.Add(lab.Spec{Key: "c1", Join: []string{"s1"}, Flags: key})
+		for _, name := range c.Order {
+			if err := c.Start(c.Nodes[name]); err != nil {
 				t.Fatal(err)
 			}
 		}
 		time.Sleep(5 * time.Second)
-		if err := c.kill(dead); err != nil {
+		if err := c.Kill(dead); err != nil {
 			t.Fatal(err)
 		}
-		out, err := rpc.Call(t.Context(), client.d.Caller(), rpc.PoolKeyring, &rpc.KeyringRequest{Op: rpc.KeyringList})
+		out, err := rpc.Call(t.Context(), client.Caller, rpc.PoolKeyring, &rpc.KeyringRequest{Op: rpc.KeyringList})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,17 +11,18 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"go.uber.org/zap"
 
 	"consul.internal/gossip"
 	"consul.internal/lan"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/leader"
+	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
 	"consul.internal/test/stubs"
-	"go.uber.org/zap"
 )
 
 var (
@@ -44,7 +45,7 @@ func TestLargePool(t *testing.T) {
 		t.Skip("give -args -cluster.large=1000")
 	}
 	began := time.Now() // real time, because it is outside the bubble
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		before := memoryInUse()
 		l := newLarge(t, n)
 		l.start()

@@ -2,10 +2,10 @@ package daemon_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestPowerCutWhileForming kills all servers at different moments of their first two
@@ -21,29 +21,28 @@ func TestPowerCutWhileForming(t *testing.T) {
 	}
 	var worst time.Duration
 	for cut := 20 * time.Millisecond; cut < 1800*time.Millisecond; cut += step {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t)
+		lab.Bubble(t, func(t *testing.T) {
+			c := lab.NewCluster(t)
 			keys := []string{"s1", "s2", "s3"}
 			for _, key := range keys {
-				d := spec{key: key, server: true, join: keys}
+				d := lab.Spec{Key: key, Server: true, Join: keys}
 				if key == "s1" {
-					d.expect = 3
+					d.Expect = 3
 				}
-				c.add(d)
+				c.Add(d)
 			}
 			up := func() {
 				for _, key := range keys {
-					if err := c.start(c.nodes[key]); err != nil {
+					if err := c.Start(c.Nodes[key]); err != nil {
 						t.Fatal(err)
 					}
 				}
 			}
 			up()
-			w := c.writeNodes(c.nodes["s2"], 1)
-			c.writer = w
+			w := writeNodes(c, c.Nodes["s2"], 1)
 			time.Sleep(cut)
 			for _, key := range keys {
-				if err := c.kill(c.nodes[key]); err != nil {
+				if err := c.Kill(c.Nodes[key]); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -51,25 +50,25 @@ func TestPowerCutWhileForming(t *testing.T) {
 			time.Sleep(cut % (300 * time.Millisecond))
 			up()
 			began := time.Now()
-			if !c.await(15*time.Second, func() bool { return c.leader() != nil }) {
+			if !c.Await(15*time.Second, func() bool { return c.Leader() != nil }) {
 				t.Errorf("cut after %v: no leader within 15 s", cut)
 				return
 			}
 			worst = max(worst, time.Since(began))
-			if ids := c.clusterIDs(); len(ids) != 1 {
+			if ids := c.ClusterIDs(); len(ids) != 1 {
 				t.Errorf("cut after %v: cluster IDs %v", cut, ids)
 			}
-			if err := c.put(c.nodes["s3"], "after"); err != nil {
+			if err := putNode(c, c.Nodes["s3"], "after"); err != nil {
 				t.Errorf("cut after %v: %v", cut, err)
 			}
-			for _, n := range c.running(true) {
+			for _, n := range c.Running(true) {
 				for _, name := range append(w.acked, "after") {
-					if !c.await(5*time.Second, func() bool { _, ok := n.d.Store().State().Node(name); return ok }) {
-						t.Errorf("cut after %v: %s lacks %s", cut, n.key, name)
+					if !c.Await(5*time.Second, func() bool { _, ok := n.Store.State().Node(name); return ok }) {
+						t.Errorf("cut after %v: %s lacks %s", cut, n.Key, name)
 					}
 				}
 			}
-			if c.same() != "s1 s2 s3 hold the same" {
+			if same(c) != "s1 s2 s3 hold the same" {
 				t.Errorf("cut after %v: the servers differ", cut)
 			}
 		})

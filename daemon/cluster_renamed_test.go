@@ -3,17 +3,18 @@ package daemon_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
-	"github.com/hashicorp/go-memdb"
+	"consul.internal/test/lab"
 )
 
 // hasWeb reports whether the leader's catalog has the service "web" on a node.
 func (k *sessionCluster) hasWeb(node string) bool {
-	_, _, services := k.elected().d.Store().State().NodeServices(nil, node)
+	_, _, services := k.elected().Store.State().NodeServices(nil, node)
 	for _, s := range services {
 		if s.Name == "web" {
 			return true
@@ -30,35 +31,35 @@ func TestRenamedAgent(t *testing.T) {
 	}{{"client", false, false}, {"server", true, false}, {"server that has left", true, true}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			lab.Bubble(t, func(t *testing.T) {
 				k := newSessionCluster(t)
-				n := k.add(spec{key: "old", server: c.server, join: []string{"s1", "s2", "s3"}})
-				must(k, k.start(n))
-				must(k, n.register("web", 80))
+				n := k.Add(lab.Spec{Key: "old", Server: c.server, Join: []string{"s1", "s2", "s3"}})
+				k.Must(k.Start(n))
+				k.Must(register(n, "web", 80))
 				time.Sleep(30 * time.Second)
 				if c.leaves {
-					must(k, k.leave(n))
+					k.Must(k.Leave(n))
 				} else {
-					n.d.AnnounceRestart(t.Context())
-					must(k, k.stop(n))
+					n.AnnounceRestart(t.Context())
+					k.Must(k.Stop(n))
 				}
-				n.name = "new"
-				must(k, k.start(n))
-				if !k.await(30*time.Second, func() bool { return k.hasWeb("new") }) {
+				n.Name = "new"
+				k.Must(k.Start(n))
+				if !k.Await(30*time.Second, func() bool { return k.hasWeb("new") }) {
 					t.Fatal("the service is not registered under the new name")
 				}
-				must(k, k.start(k.add(spec{key: "other", join: []string{"s1"}}))) // the leader reconciles
-				if k.await(3*time.Minute, func() bool { return !k.hasWeb("new") }) {
+				k.Must(k.Start(k.Add(lab.Spec{Key: "other", Join: []string{"s1"}}))) // the leader reconciles
+				if k.Await(3*time.Minute, func() bool { return !k.hasWeb("new") }) {
 					t.Error("the service has left the catalog")
 				}
-				state := k.elected().d.Store().State()
+				state := k.elected().Store.State()
 				if _, found := state.Node("old"); found {
 					t.Error("the former name is in the catalog")
 				}
 				if _, checks := state.NodeChecks(nil, "new"); len(checks) != 2 || checks[0].Status != catalog.Passing {
 					t.Errorf("the new name has the checks %+v", checks)
 				}
-				if c.server && k.await(3*time.Minute, func() bool { return k.voters() != 4 }) {
+				if c.server && k.Await(3*time.Minute, func() bool { return k.voters() != 4 }) {
 					t.Errorf("%d servers vote", k.voters())
 				}
 			})
@@ -74,28 +75,28 @@ func TestRenameKeepsServices(t *testing.T) {
 	}{{"the leader learns the name by gossip", 8300}, {"the agent registers the name", 8301}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				k := &sessionCluster{cluster: newCluster(t)}
-				server := k.add(spec{key: "s1", server: true, expect: 1})
-				n := k.add(spec{key: "old", join: []string{"s1"}})
-				must(k, k.start(server))
-				must(k, k.start(n))
-				must(k, n.register("web", 80))
+			lab.Bubble(t, func(t *testing.T) {
+				k := &sessionCluster{Cluster: lab.NewCluster(t)}
+				server := k.Add(lab.Spec{Key: "s1", Server: true, Expect: 1})
+				n := k.Add(lab.Spec{Key: "old", Join: []string{"s1"}})
+				k.Must(k.Start(server))
+				k.Must(k.Start(n))
+				k.Must(register(n, "web", 80))
 				time.Sleep(90 * time.Second) // after a minute, a leader expects each node in its pool
-				n.d.AnnounceRestart(t.Context())
-				must(k, k.stop(n))
+				n.AnnounceRestart(t.Context())
+				k.Must(k.Stop(n))
 				dropped := catalog.Registration{Node: &catalog.Node{Name: "old"}, SkipNodeUpdate: true, Service: &catalog.Service{Name: "dropped"}}
-				_, err := rpc.Call(t.Context(), server.d.Caller(), rpc.CatalogRegister, &rpc.RegisterRequest{Registration: dropped})
-				must(k, err)
-				k.net.CutPort(n.ip, server.ip, c.cutPort)
-				n.name = "new"
-				must(k, k.start(n))
+				_, err := rpc.Call(t.Context(), server.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: dropped})
+				k.Must(err)
+				k.Net.CutPort(n.IP, server.IP, c.cutPort)
+				n.Name = "new"
+				k.Must(k.Start(n))
 
 				ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 				defer cancel()
 				for ctx.Err() == nil {
 					changed := memdb.NewWatchSet()
-					_, web := server.d.Store().State().ServiceInstances(changed, "web", false)
+					_, web := server.Store.State().ServiceInstances(changed, "web", false)
 					if len(web) != 1 || web[0].Status() != catalog.Passing {
 						t.Fatalf("the service has the instances %+v, want a passing one", web)
 					}
@@ -104,7 +105,7 @@ func TestRenameKeepsServices(t *testing.T) {
 				if !k.hasWeb("new") {
 					t.Error("the service is not registered under the new name")
 				}
-				if c.cutPort == 8301 && server.d.Store().State().HasService("dropped") {
+				if c.cutPort == 8301 && server.Store.State().HasService("dropped") {
 					t.Error("a moved service that the agent no longer has is still in the catalog")
 				}
 			})
@@ -114,8 +115,8 @@ func TestRenameKeepsServices(t *testing.T) {
 
 // voters returns the number of servers that vote.
 func (k *sessionCluster) voters() (n int) {
-	out, err := rpc.Call(k.t.Context(), k.at.d.Caller(), rpc.RaftConfiguration, &rpc.RaftConfigurationRequest{})
-	must(k, err)
+	out, err := rpc.Call(k.T.Context(), k.at.Caller, rpc.RaftConfiguration, &rpc.RaftConfigurationRequest{})
+	k.Must(err)
 	for _, sv := range out.Servers {
 		if sv.Voter {
 			n++
@@ -127,16 +128,16 @@ func (k *sessionCluster) voters() (n int) {
 // TestDeletedNodeGetsItsHealth checks that the leader restores serfHealth without an event in the pool.
 func TestDeletedNodeGetsItsHealth(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		k := newSessionCluster(t)
-		must(k, k.nodes["c1"].register("web", 80))
+		k.Must(register(k.Nodes["c1"], "web", 80))
 		for range 3 {
 			time.Sleep(3 * time.Second)
-			_, err := rpc.Call(t.Context(), k.at.d.Caller(), rpc.CatalogDeregister,
+			_, err := rpc.Call(t.Context(), k.at.Caller, rpc.CatalogDeregister,
 				&rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "c1"}})
-			must(k, err)
-			if !k.await(6*time.Second, func() bool {
-				_, found := k.elected().d.Store().State().Inventory(nil).Check("c1", catalog.SerfHealth)
+			k.Must(err)
+			if !k.Await(6*time.Second, func() bool {
+				_, found := k.elected().Store.State().Inventory(nil).Check("c1", catalog.SerfHealth)
 				return found
 			}) {
 				t.Fatal("the node lacks serfHealth")
@@ -148,16 +149,16 @@ func TestDeletedNodeGetsItsHealth(t *testing.T) {
 // TestDeletedNodeReturns checks that an agent registers its services again long before its next regular comparison.
 func TestDeletedNodeReturns(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		k := newSessionCluster(t)
 		for _, key := range []string{"c1", "c1", "s1", "s2"} {
-			must(k, k.nodes[key].register("web", 80))
+			k.Must(register(k.Nodes[key], "web", 80))
 			time.Sleep(5 * time.Second)
-			_, err := rpc.Call(t.Context(), k.at.d.Caller(), rpc.CatalogDeregister,
+			_, err := rpc.Call(t.Context(), k.at.Caller, rpc.CatalogDeregister,
 				&rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: key}})
-			must(k, err)
-			must(k, k.at.d.Pool().AnnounceRestart()) // the leader reconciles, and registers the bare node
-			if !k.await(5*time.Second, func() bool { return k.hasWeb(key) }) {
+			k.Must(err)
+			k.Must(k.at.Pools.LAN().AnnounceRestart()) // the leader reconciles, and registers the bare node
+			if !k.Await(5*time.Second, func() bool { return k.hasWeb(key) }) {
 				t.Fatalf("the service of %s has not returned", key)
 			}
 		}

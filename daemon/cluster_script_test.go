@@ -9,14 +9,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/miekg/dns"
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
-	"github.com/miekg/dns"
 )
 
 var update = flag.Bool("update", false, "rewrite the traces in testdata")
@@ -53,11 +54,11 @@ func TestCluster(t *testing.T) {
 				t.Fatal(err)
 			}
 			began := time.Now()
-			synctest.Test(t, func(t *testing.T) {
-				switch got := (&script{c: newCluster(t)}).play(string(text)); {
+			lab.Bubble(t, func(t *testing.T) {
+				switch got := (&script{c: lab.NewCluster(t)}).play(string(text)); {
 				case got == string(text):
 				case *update:
-					mustSucceed(t, os.WriteFile(path, []byte(got), 0o600))
+					harness.Must(t, os.WriteFile(path, []byte(got), 0o600))
 				default: // the failure must precede the cluster's close, which prints the logs
 					t.Errorf("the output of %s has changed (-update accepts it):\n%s", path, diff(string(text), got))
 				}
@@ -94,7 +95,9 @@ func diff(want, got string) string {
 }
 
 type script struct {
-	c      *cluster
+	prober *prober
+	writer *writer
+	c      *lab.Cluster
 	rounds int
 	acked  []string // names of the acknowledged nodes
 }
@@ -129,7 +132,7 @@ func (s *script) play(text string) string {
 		}
 	}
 	for _, cmd := range block {
-		s.c.t.Errorf("no ---- after %q", cmd)
+		s.c.T.Errorf("no ---- after %q", cmd)
 	}
 	return strings.Join(out, "\n") + "\n"
 }
@@ -138,8 +141,8 @@ func (s *script) play(text string) string {
 func (s *script) say(line string) []string {
 	began := time.Now()
 	out, err := s.run(strings.Fields(line))
-	if *clusterLog != "" || testing.Verbose() {
-		s.c.t.Logf("%8.2f s +%.2f: %s => %s %v", began.Sub(s.c.began).Seconds(), time.Since(began).Seconds(), line, strings.Join(out, " | "), err)
+	if os.Getenv(lab.LogVariable) != "" || testing.Verbose() {
+		s.c.T.Logf("%8.2f s +%.2f: %s => %s %v", began.Sub(s.c.Began).Seconds(), time.Since(began).Seconds(), line, strings.Join(out, " | "), err)
 	}
 	if err != nil {
 		return append(out, "error: "+err.Error())
@@ -194,10 +197,10 @@ func (s *script) run(f []string) ([]string, error) {
 	case "block":
 		return nil, s.block(f)
 	case "freeze":
-		c.net.Host(c.nodes[f[1]].ip).Freeze()
+		c.Net.Host(c.Nodes[f[1]].IP).Freeze()
 		return nil, nil
 	case "thaw":
-		c.net.Host(c.nodes[f[1]].ip).Thaw()
+		c.Net.Host(c.Nodes[f[1]].IP).Thaw()
 		return nil, nil
 	case "advance":
 		d, err := time.ParseDuration(f[1])
@@ -206,18 +209,18 @@ func (s *script) run(f []string) ([]string, error) {
 	case "await", "hold":
 		return s.until(f)
 	case "leader":
-		if c.leader() == nil {
+		if c.Leader() == nil {
 			return []string{"none"}, nil
 		}
 		return []string{"one"}, nil
 	case "leaders":
-		return c.leaders(), nil
+		return leaders(c), nil
 	case "age":
-		return nil, c.nodes[f[1]].age(f[2])
+		return nil, age(c.Nodes[f[1]], f[2])
 	case "clusters":
-		return []string{strconv.Itoa(len(c.clusterIDs()))}, nil
+		return []string{strconv.Itoa(len(c.ClusterIDs()))}, nil
 	case "state":
-		return []string{c.same()}, nil
+		return []string{same(c)}, nil
 	case "asked":
 		return s.asked()
 	case "written":
@@ -225,69 +228,69 @@ func (s *script) run(f []string) ([]string, error) {
 	case "kept":
 		return s.kept(), nil
 	}
-	n := c.nodes[f[1]]
+	n := c.Nodes[f[1]]
 	if n == nil {
 		return nil, fmt.Errorf("no machine %s", f[1])
 	}
-	if n.d == nil && f[0] != "log" {
-		return nil, fmt.Errorf("%s is not running", n.key)
+	if n.Agent == nil && f[0] != "log" {
+		return nil, fmt.Errorf("%s is not running", n.Key)
 	}
 	return s.at(n, f)
 }
 
 // at runs the commands that address one agent.
-func (s *script) at(n *labNode, f []string) ([]string, error) {
+func (s *script) at(n *lab.Node, f []string) ([]string, error) {
 	c := s.c
 	switch f[0] {
 	case "lead":
 		return nil, s.lead(n)
 	case "announce":
-		n.d.AnnounceRestart(c.t.Context())
+		n.AnnounceRestart(c.T.Context())
 		return nil, nil
 	case "members":
-		return c.members(n), nil
+		return members(c, n), nil
 	case "alive":
 		return []string{strconv.Itoa(alive(n))}, nil
 	case "peers":
-		return c.peers(n), nil
+		return peers(c, n), nil
 	case "catalog":
 		how := rpc.Default
 		if len(f) > 2 {
 			how = map[string]rpc.Consistency{"stale": rpc.Stale, "consistent": rpc.Consistent}[f[2]]
 		}
-		return c.catalog(n, how)
+		return catalogAt(c, n, how)
 	case "register":
 		port, err := strconv.Atoi(f[3])
 		if err != nil {
 			return nil, err
 		}
-		return nil, n.register(f[2], port)
+		return nil, register(n, f[2], port)
 	case "check":
-		return nil, n.d.Local().UpdateTTL(c.t.Context(), "service:"+f[2], catalog.Status(f[3]), "reported")
+		return nil, n.Local.UpdateTTL(c.T.Context(), "service:"+f[2], catalog.Status(f[3]), "reported")
 	case "put":
-		return nil, c.put(n, f[2])
+		return nil, putNode(c, n, f[2])
 	case "dig":
 		qtype := dns.TypeA
 		if len(f) > 3 {
 			qtype = dns.StringToType[f[3]]
 		}
-		return []string{c.dig(n, f[2], qtype)}, nil
+		return []string{dig(n, f[2], qtype)}, nil
 	case "flood":
 		return s.flood(n, f[2])
 	case "forceleave":
-		_, err := rpc.Call(c.t.Context(), n.d.Caller(), rpc.PoolForceLeave, &rpc.ForceLeaveRequest{Node: f[2], Prune: slices.Contains(f, "prune")})
+		_, err := rpc.Call(c.T.Context(), n.Caller, rpc.PoolForceLeave, &rpc.ForceLeaveRequest{Node: f[2], Prune: slices.Contains(f, "prune")})
 		return nil, err
 	case "ask":
 		_, want, _ := strings.Cut(strings.Join(f, " "), " == ")
-		c.prober = c.probe(n, f[2], dns.StringToType[f[3]], want)
+		s.prober = probe(c, n, f[2], dns.StringToType[f[3]], want)
 		return nil, nil
 	case "write":
 		s.rounds++
-		c.writer = c.writeNodes(n, s.rounds)
+		s.writer = writeNodes(c, n, s.rounds)
 		return nil, nil
 	case "log":
 		words := strings.Join(f[2:], " ")
-		for _, e := range n.logs.All() {
+		for _, e := range n.Logs.All() {
 			if strings.Contains(fmt.Sprint(e.Message, " ", e.ContextMap()), words) {
 				return []string{"yes"}, nil
 			}
@@ -298,27 +301,27 @@ func (s *script) at(n *labNode, f []string) ([]string, error) {
 }
 
 func (s *script) define(f []string) error {
-	d := spec{key: f[1], server: f[0] == "server"}
+	d := lab.Spec{Key: f[1], Server: f[0] == "server"}
 	for _, o := range f[2:] {
 		name, value, _ := strings.Cut(o, "=")
 		var err error
 		switch name {
 		case "expect":
-			d.expect, err = strconv.Atoi(value)
+			d.Expect, err = strconv.Atoi(value)
 		case "id":
-			d.id, err = strconv.Atoi(value)
+			d.ID, err = strconv.Atoi(value)
 		case "bootstrap":
-			d.bootstrap = true
+			d.Bootstrap = true
 		case "memory":
-			d.memory = true
+			d.Memory = true
 		case "join":
-			d.join = strings.Split(value, ",")
+			d.Join = strings.Split(value, ",")
 		case "ip":
-			d.ip = value
+			d.IP = value
 		case "node":
-			d.name = value
+			d.Name = value
 		case "flag":
-			d.flags = append(d.flags, value)
+			d.Flags = append(d.Flags, value)
 		default:
 			err = fmt.Errorf("unknown option %s", o)
 		}
@@ -326,7 +329,7 @@ func (s *script) define(f []string) error {
 			return err
 		}
 	}
-	s.c.add(d)
+	s.c.Add(d)
 	return nil
 }
 
@@ -338,38 +341,38 @@ func (s *script) each(f []string) ([]string, error) {
 		if strings.Contains(key, "=") {
 			continue
 		}
-		n := c.nodes[key]
+		n := c.Nodes[key]
 		if n == nil {
 			return out, fmt.Errorf("no machine %s", key)
 		}
 		var err error
 		switch f[0] {
 		case "start":
-			err = c.start(n)
+			err = c.Start(n)
 		case "stop":
-			err = c.stop(n)
+			err = c.Stop(n)
 		case "leave":
-			err = c.leave(n)
+			err = c.Leave(n)
 		case "kill":
-			err = c.kill(n)
+			err = c.Kill(n)
 		case "restart":
-			if n.d != nil {
-				err = c.kill(n)
+			if n.Agent != nil {
+				err = c.Kill(n)
 			}
 			if err == nil {
-				err = c.start(n)
+				err = c.Start(n)
 			}
 		case "move":
-			c.move(n, "")
+			c.Move(n, "")
 		case "recover":
-			err = n.recoverAlone()
+			err = recoverAlone(n)
 		case "isolate":
-			c.net.Isolate(n.ip)
+			c.Net.Isolate(n.IP)
 		case "wipe":
-			n.end.Wait()
-			err = os.RemoveAll(n.dir)
+			n.AwaitExit()
+			err = os.RemoveAll(n.Dir())
 			if id, ok := strings.CutPrefix(f[len(f)-1], "id="); ok {
-				n.id = fmt.Sprintf("00000000-0000-4000-8000-%012s", id)
+				n.ID = fmt.Sprintf("00000000-0000-4000-8000-%012s", id)
 			}
 		}
 		if err != nil {
@@ -381,28 +384,28 @@ func (s *script) each(f []string) ([]string, error) {
 
 func (s *script) disturb(f []string) error {
 	c := s.c
-	ip := func(i int) string { return c.nodes[f[i]].ip }
+	ip := func(i int) string { return c.Nodes[f[i]].IP }
 	switch f[0] {
 	case "cut":
-		c.net.Cut(ip(1), ip(2))
+		c.Net.Cut(ip(1), ip(2))
 	case "cutoneway":
-		c.net.CutOneWay(ip(1), ip(2))
+		c.Net.CutOneWay(ip(1), ip(2))
 	case "heal":
-		c.net.HealAll()
+		c.Net.HealAll()
 	case "loss":
 		share, err := strconv.Atoi(strings.TrimSuffix(f[1], "%"))
 		if err != nil {
 			return err
 		}
-		c.rule.Loss = float64(share) / 100
-		c.net.SetDefault(c.rule)
+		c.Rule.Loss = float64(share) / 100
+		c.Net.SetDefault(c.Rule)
 	case "delay":
 		d, err := time.ParseDuration(f[1])
 		if err != nil {
 			return err
 		}
-		c.rule = memnet.Rule{Delay: d, Loss: c.rule.Loss}
-		c.net.SetDefault(c.rule)
+		c.Rule = memnet.Rule{Delay: d, Loss: c.Rule.Loss}
+		c.Net.SetDefault(c.Rule)
 	}
 	return nil
 }
@@ -410,9 +413,9 @@ func (s *script) disturb(f []string) error {
 func (s *script) block(f []string) error {
 	port, err := strconv.ParseUint(f[1], 10, 16)
 	for _, key := range f[2:] {
-		for _, from := range s.c.nodes {
-			if from.key != key {
-				s.c.net.CutPort(from.ip, s.c.nodes[key].ip, uint16(port))
+		for _, from := range s.c.Nodes {
+			if from.Key != key {
+				s.c.Net.CutPort(from.IP, s.c.Nodes[key].IP, uint16(port))
 			}
 		}
 	}
@@ -430,7 +433,7 @@ func (s *script) until(f []string) ([]string, error) {
 		return nil, fmt.Errorf("%s needs COMMAND == ANSWER", f[0])
 	}
 	last, began := "", time.Now()
-	reached := s.c.await(within, func() bool {
+	reached := s.c.Await(within, func() bool {
 		out, err := s.run(strings.Fields(cmd))
 		if err != nil {
 			out = append(out, "error: "+err.Error())
@@ -444,53 +447,53 @@ func (s *script) until(f []string) ([]string, error) {
 	case f[0] == "hold" && !reached:
 		return []string{fmt.Sprintf("for %s", f[1])}, nil
 	}
-	s.c.t.Logf("after %v: %s", time.Since(began).Round(100*time.Millisecond), last)
+	s.c.T.Logf("after %v: %s", time.Since(began).Round(100*time.Millisecond), last)
 	return []string{"NO"}, nil
 }
 
 // lead transfers the leadership to a server.
-func (s *script) lead(n *labNode) error {
+func (s *script) lead(n *lab.Node) error {
 	var err error
-	done := s.c.await(30*time.Second, func() bool {
-		if n.d.Store().IsLeader() {
+	done := s.c.Await(30*time.Second, func() bool {
+		if n.Store.IsLeader() {
 			return true
 		}
-		_, err = rpc.Call(s.c.t.Context(), n.d.Caller(), rpc.RaftTransferLeader, &rpc.RaftPeerRequest{ID: n.id})
-		return s.c.await(time.Second, n.d.Store().IsLeader)
+		_, err = rpc.Call(s.c.T.Context(), n.Caller, rpc.RaftTransferLeader, &rpc.RaftPeerRequest{ID: n.ID})
+		return s.c.Await(time.Second, n.Store.IsLeader)
 	})
 	if !done {
-		return fmt.Errorf("%s does not lead: %v", n.key, err)
+		return fmt.Errorf("%s does not lead: %v", n.Key, err)
 	}
 	return nil
 }
 
 // flood resolves names that do not exist, and reports how many names more the agent
 // keeps in memory.
-func (s *script) flood(n *labNode, count string) ([]string, error) {
+func (s *script) flood(n *lab.Node, count string) ([]string, error) {
 	many, err := strconv.Atoi(count)
 	if err != nil {
 		return nil, err
 	}
-	before := n.d.Mirror().Stats()
+	before := n.Mirror.Stats()
 	answers := map[string]int{}
 	began := time.Now()
 	for i := range many {
-		answers[s.c.dig(n, fmt.Sprintf("nothing-%d.service.consul", i), dns.TypeA)]++
+		answers[dig(n, fmt.Sprintf("nothing-%d.service.consul", i), dns.TypeA)]++
 	}
-	after := n.d.Mirror().Stats()
+	after := n.Mirror.Stats()
 	out := []string{fmt.Sprintf("%v, %d names more kept", answers, after.Names-before.Names)}
 	if took := time.Since(began); took > 0 {
 		out = append(out, "it waited for a server")
-		s.c.t.Logf("the flood took %v", took)
+		s.c.T.Logf("the flood took %v", took)
 	}
 	return out, nil
 }
 
 func (s *script) asked() ([]string, error) {
-	a := s.c.prober
+	a := s.prober
 	a.halt()
-	s.c.prober = nil
-	s.c.t.Logf("asked %d times", a.asked)
+	s.prober = nil
+	s.c.T.Logf("asked %d times", a.asked)
 	if a.asked == 0 {
 		return []string{"nothing was asked"}, nil
 	}
@@ -501,14 +504,14 @@ func (s *script) asked() ([]string, error) {
 }
 
 func (s *script) written(gap string) ([]string, error) {
-	w := s.c.writer
+	w := s.writer
 	w.halt()
-	s.c.writer = nil
+	s.writer = nil
 	limit, err := time.ParseDuration(gap)
 	if err != nil {
 		return nil, err
 	}
-	s.c.t.Logf("%d writes acknowledged, longest gap %v, errors %v", len(w.acked), w.worst.Round(10*time.Millisecond), w.errors)
+	s.c.T.Logf("%d writes acknowledged, longest gap %v, errors %v", len(w.acked), w.worst.Round(10*time.Millisecond), w.errors)
 	out := []string{"no gap longer than " + gap}
 	if w.worst > limit || len(w.acked) == 0 {
 		out[0] = fmt.Sprintf("%d writes, a gap of %s", len(w.acked), w.worst.Round(100*time.Millisecond))
@@ -521,19 +524,19 @@ func (s *script) written(gap string) ([]string, error) {
 // catch up.
 func (s *script) kept() []string {
 	var out []string
-	for _, n := range s.c.running(true) {
+	for _, n := range s.c.Running(true) {
 		lost := 0
-		s.c.await(10*time.Second, func() bool {
+		s.c.Await(10*time.Second, func() bool {
 			lost = 0
 			for _, name := range s.acked {
-				if _, ok := n.d.Store().State().Node(name); !ok {
+				if _, ok := n.Store.State().Node(name); !ok {
 					lost++
 				}
 			}
 			return lost == 0
 		})
 		if lost > 0 {
-			out = append(out, fmt.Sprintf("%s lacks %d acknowledged writes", n.key, lost))
+			out = append(out, fmt.Sprintf("%s lacks %d acknowledged writes", n.Key, lost))
 		}
 	}
 	if len(out) == 0 && len(s.acked) > 0 {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // sessionTTL is the shortest TTL that a session can have.
@@ -18,45 +18,45 @@ const sessionTTL = kv.MinTTL
 // sessionCluster is a cluster of three servers and a client agent for tests of sessions
 // and locks.
 type sessionCluster struct {
-	*cluster
-	at *labNode // client agent that sends the requests; it is never stopped
+	*lab.Cluster
+	at *lab.Node // client agent that sends the requests; it is never stopped
 }
 
 func newSessionCluster(t *testing.T) *sessionCluster {
-	k := &sessionCluster{cluster: newCluster(t)}
+	k := &sessionCluster{Cluster: lab.NewCluster(t)}
 	servers := []string{"s1", "s2", "s3"}
 	for _, key := range servers {
-		k.add(spec{key: key, server: true, expect: 3, join: servers})
+		k.Add(lab.Spec{Key: key, Server: true, Expect: 3, Join: servers})
 	}
-	k.at = k.add(spec{key: "c1", join: servers})
-	for _, key := range k.order {
-		if err := k.start(k.nodes[key]); err != nil {
+	k.at = k.Add(lab.Spec{Key: "c1", Join: servers})
+	for _, key := range k.Order {
+		if err := k.Start(k.Nodes[key]); err != nil {
 			t.Fatal(err)
 		}
 	}
 	k.elected()
-	if !k.await(time.Minute, func() bool { _, ok := k.leader().d.Store().State().Node("c1"); return ok }) {
+	if !k.Await(time.Minute, func() bool { _, ok := k.Leader().Store.State().Node("c1"); return ok }) {
 		t.Fatal("the client is not in the catalog")
 	}
 	return k
 }
 
 // elected waits for a leader and returns it.
-func (k *sessionCluster) elected() *labNode {
-	k.t.Helper()
-	if !k.await(30*time.Second, func() bool { return k.leader() != nil }) {
-		k.t.Fatal("no leader")
+func (k *sessionCluster) elected() *lab.Node {
+	k.T.Helper()
+	if !k.Await(30*time.Second, func() bool { return k.Leader() != nil }) {
+		k.T.Fatal("no leader")
 	}
-	return k.leader()
+	return k.Leader()
 }
 
 func (k *sessionCluster) session(ttl string, delay time.Duration) string {
-	k.t.Helper()
-	out, err := rpc.Call(k.t.Context(), k.at.d.Caller(), rpc.SessionCreate, &rpc.SessionCreateRequest{
+	k.T.Helper()
+	out, err := rpc.Call(k.T.Context(), k.at.Caller, rpc.SessionCreate, &rpc.SessionCreateRequest{
 		Session: kv.Session{Node: "c1", TTL: ttl, LockDelay: delay},
 	})
 	if err != nil {
-		k.t.Fatal(err)
+		k.T.Fatal(err)
 	}
 	return out.ID
 }
@@ -64,32 +64,32 @@ func (k *sessionCluster) session(ttl string, delay time.Duration) string {
 // exists reports whether a session exists. It repeats the read until a leader has
 // answered.
 func (k *sessionCluster) exists(id string) bool {
-	k.t.Helper()
+	k.T.Helper()
 	var there bool
-	if !k.await(30*time.Second, func() bool {
+	if !k.Await(30*time.Second, func() bool {
 		in := &rpc.SessionGetRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Consistent}, ID: id}
-		out, err := rpc.Call(k.t.Context(), k.at.d.Caller(), rpc.SessionGet, in)
+		out, err := rpc.Call(k.T.Context(), k.at.Caller, rpc.SessionGet, in)
 		there = err == nil && len(out.Sessions) == 1
 		return err == nil
 	}) {
-		k.t.Fatal("no answer")
+		k.T.Fatal("no answer")
 	}
 	return there
 }
 
 func (k *sessionCluster) renew(id string) {
-	k.t.Helper()
-	out, err := rpc.Call(k.t.Context(), k.at.d.Caller(), rpc.SessionRenew, &rpc.SessionRequest{ID: id})
+	k.T.Helper()
+	out, err := rpc.Call(k.T.Context(), k.at.Caller, rpc.SessionRenew, &rpc.SessionRequest{ID: id})
 	if err != nil || len(out.Sessions) != 1 {
-		k.t.Fatalf("renew: %+v %v", out, err)
+		k.T.Fatalf("renew: %+v %v", out, err)
 	}
 }
 
 // lock reports whether a session acquired a key. An error counts as not acquired.
 func (k *sessionCluster) lock(key, session string) bool {
-	ctx, cancel := context.WithTimeout(k.t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(k.T.Context(), 20*time.Second)
 	defer cancel()
-	out, err := rpc.Call(ctx, k.at.d.Caller(), rpc.KeyApply, &rpc.KeyApplyRequest{
+	out, err := rpc.Call(ctx, k.at.Caller, rpc.KeyApply, &rpc.KeyApplyRequest{
 		KeyOp: kv.KeyOp{Verb: kv.Lock, Key: key, Session: session},
 	})
 	return err == nil && out.Done
@@ -100,27 +100,27 @@ var leaderLosses = []struct {
 	name string
 	do   func(*sessionCluster)
 }{
-	{"kill", func(k *sessionCluster) { must(k, k.kill(k.elected())) }},
-	{"stop", func(k *sessionCluster) { must(k, k.stop(k.elected())) }},
+	{"kill", func(k *sessionCluster) { k.Must(k.Kill(k.elected())) }},
+	{"stop", func(k *sessionCluster) { k.Must(k.Stop(k.elected())) }},
 	{"hand over", func(k *sessionCluster) {
 		old := k.elected()
-		for _, n := range k.running(true) {
+		for _, n := range k.Running(true) {
 			if n != old {
-				_, err := rpc.Call(k.t.Context(), n.d.Caller(), rpc.RaftTransferLeader, &rpc.RaftPeerRequest{ID: n.id})
-				must(k, err)
+				_, err := rpc.Call(k.T.Context(), n.Caller, rpc.RaftTransferLeader, &rpc.RaftPeerRequest{ID: n.ID})
+				k.Must(err)
 				return
 			}
 		}
 	}},
-	{"cut off", func(k *sessionCluster) { k.net.Isolate(k.elected().ip) }},
+	{"cut off", func(k *sessionCluster) { k.Net.Isolate(k.elected().IP) }},
 	{"power cut", func(k *sessionCluster) {
-		servers := k.running(true)
+		servers := k.Running(true)
 		for _, n := range servers {
-			must(k, k.kill(n))
+			k.Must(k.Kill(n))
 		}
 		time.Sleep(2 * time.Second)
 		for _, n := range servers {
-			must(k, k.start(n))
+			k.Must(k.Start(n))
 		}
 	}},
 }
@@ -134,13 +134,6 @@ func moments(i int, all ...time.Duration) []time.Duration {
 	return harness.Size([]time.Duration{all[i%len(all)]}, all)
 }
 
-func must(k *sessionCluster, err error) {
-	k.t.Helper()
-	if err != nil {
-		k.t.Fatal(err)
-	}
-}
-
 // TestSessionOverLeaders checks that a session lasts for its whole time after the last
 // renewal, and then ends, however and whenever the leader is lost.
 func TestSessionOverLeaders(t *testing.T) {
@@ -149,7 +142,7 @@ func TestSessionOverLeaders(t *testing.T) {
 		for _, after := range moments(i, 0, 9500*time.Millisecond, 19*time.Second) {
 			t.Run(fmt.Sprintf("%s after %v", upset.name, after), func(t *testing.T) {
 				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
+				lab.Bubble(t, func(t *testing.T) {
 					k := newSessionCluster(t)
 					id := k.session(sessionTTL.String(), 0)
 					time.Sleep(8 * time.Second)
@@ -186,7 +179,7 @@ func TestSessionOverLeaders(t *testing.T) {
 // lock over many changes of the leader.
 func TestSessionRenewedOverLeaders(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		k := newSessionCluster(t)
 		mine, theirs := k.session(sessionTTL.String(), 0), k.session("", 0)
 		if !k.lock("held", mine) {
@@ -213,7 +206,7 @@ func TestLockDelayOverLeaders(t *testing.T) {
 		for _, after := range moments(i, 0, 7*time.Second, 14500*time.Millisecond) {
 			t.Run(fmt.Sprintf("%s after %v", upset.name, after), func(t *testing.T) {
 				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
+				lab.Bubble(t, func(t *testing.T) {
 					k := newSessionCluster(t)
 					mine, theirs := k.session("", delay), k.session("", delay)
 					if !k.lock("held", mine) {
@@ -222,7 +215,7 @@ func TestLockDelayOverLeaders(t *testing.T) {
 					// The delay begins when the session ends, which is before the
 					// answer arrives.
 					began := time.Now()
-					if _, err := rpc.Call(t.Context(), k.at.d.Caller(), rpc.SessionDestroy, &rpc.SessionRequest{ID: mine}); err != nil {
+					if _, err := rpc.Call(t.Context(), k.at.Caller, rpc.SessionDestroy, &rpc.SessionRequest{ID: mine}); err != nil {
 						t.Fatal(err)
 					}
 					time.Sleep(after)

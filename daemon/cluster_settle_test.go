@@ -4,16 +4,17 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/miekg/dns"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
-	"github.com/miekg/dns"
 )
 
 // newClusterWithSlowFollower returns a cluster of three servers and a client in which
@@ -26,55 +27,55 @@ func newClusterWithSlowFollower(t *testing.T) *sessionCluster {
 
 // slowFollower delays the leader's packets to one follower by 200 ms and returns that
 // follower.
-func (k *sessionCluster) slowFollower() *labNode {
+func (k *sessionCluster) slowFollower() *lab.Node {
 	led := k.elected()
-	var slow *labNode
-	for _, n := range k.running(true) {
+	var slow *lab.Node
+	for _, n := range k.Running(true) {
 		if n != led {
 			slow = n
 		}
 	}
-	k.net.SetRule(led.ip, slow.ip, memnet.Rule{Delay: 200 * time.Millisecond})
+	k.Net.SetRule(led.IP, slow.IP, memnet.Rule{Delay: 200 * time.Millisecond})
 	return slow
 }
 
 // changes makes each kind of change to a service at one agent. It checks that each is
 // visible at once at another agent, in the first agent's DNS, and to a session on the
 // new check.
-func (k *sessionCluster) changes(at, other *labNode, name string) {
-	k.t.Helper()
-	ctx, local := k.t.Context(), at.d.Local()
+func (k *sessionCluster) changes(at, other *lab.Node, name string) {
+	k.T.Helper()
+	ctx, local := k.T.Context(), at.Local
 	healthy := func(want int) {
-		k.t.Helper()
-		out, err := rpc.Call(ctx, other.d.Caller(), rpc.HealthService, &rpc.ServiceRequest{Service: name, Passing: true})
+		k.T.Helper()
+		out, err := rpc.Call(ctx, other.Caller, rpc.HealthService, &rpc.ServiceRequest{Service: name, Passing: true})
 		if err != nil || len(out.Instances) != want {
-			k.t.Errorf("%s: %d passing instances at %s, want %d: %v", name, len(out.Instances), other.key, want, err)
+			k.T.Errorf("%s: %d passing instances at %s, want %d: %v", name, len(out.Instances), other.Key, want, err)
 		}
-		if got := k.dig(at, name+".service.consul", dns.TypeA); strings.Contains(got, at.ip) != (want == 1) || strings.HasPrefix(got, "SERVFAIL") {
-			k.t.Errorf("%s: DNS at %s says %s, want %d addresses", name, at.key, got, want)
+		if got := dig(at, name+".service.consul", dns.TypeA); strings.Contains(got, at.IP) != (want == 1) || strings.HasPrefix(got, "SERVFAIL") {
+			k.T.Errorf("%s: DNS at %s says %s, want %d addresses", name, at.Key, got, want)
 		}
 	}
-	if err := at.register(name, 80); err != nil {
-		k.t.Fatal(err)
+	if err := register(at, name, 80); err != nil {
+		k.T.Fatal(err)
 	}
 	healthy(1)
-	session := &rpc.SessionCreateRequest{Session: kv.Session{Node: at.name, NodeChecks: []string{"service:" + name}}}
-	_, err := rpc.Call(ctx, at.d.Caller(), rpc.SessionCreate, session)
+	session := &rpc.SessionCreateRequest{Session: kv.Session{Node: at.Name, NodeChecks: []string{"service:" + name}}}
+	_, err := rpc.Call(ctx, at.Caller, rpc.SessionCreate, session)
 	if fault.Of(err) == fault.Unknown { // the leader was lost during the call, which only its client may repeat
-		_, err = rpc.Call(ctx, at.d.Caller(), rpc.SessionCreate, session)
+		_, err = rpc.Call(ctx, at.Caller, rpc.SessionCreate, session)
 	}
 	if err != nil {
-		k.t.Errorf("a session with the new check: %v", err)
+		k.T.Errorf("a session with the new check: %v", err)
 	}
-	must(k, local.UpdateTTL(ctx, "service:"+name, catalog.Critical, "x"))
+	k.Must(local.UpdateTTL(ctx, "service:"+name, catalog.Critical, "x"))
 	healthy(0)
-	must(k, local.UpdateTTL(ctx, "service:"+name, catalog.Passing, "x"))
+	k.Must(local.UpdateTTL(ctx, "service:"+name, catalog.Passing, "x"))
 	healthy(1)
-	must(k, local.EnableServiceMaintenance(ctx, name, ""))
+	k.Must(local.EnableServiceMaintenance(ctx, name, ""))
 	healthy(0)
-	must(k, local.DisableServiceMaintenance(ctx, name))
+	k.Must(local.DisableServiceMaintenance(ctx, name))
 	healthy(1)
-	must(k, local.DeregisterService(ctx, name))
+	k.Must(local.DeregisterService(ctx, name))
 	healthy(0)
 }
 
@@ -82,11 +83,11 @@ func (k *sessionCluster) changes(at, other *labNode, name string) {
 // that an agent has acknowledged.
 func TestChangesAreSeenAtOnce(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		k := newClusterWithSlowFollower(t)
 		for i := range harness.Size(3, 20) {
-			for _, at := range k.running(false) {
-				for _, other := range k.running(false) {
+			for _, at := range k.Running(false) {
+				for _, other := range k.Running(false) {
 					if other != at {
 						k.changes(at, other, fmt.Sprintf("s%d", i%2))
 					}
@@ -102,10 +103,10 @@ func TestChangesAreSeenOverLeaders(t *testing.T) {
 	for _, upset := range leaderLosses[:handOver+1] {
 		t.Run(upset.name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			lab.Bubble(t, func(t *testing.T) {
 				k := newSessionCluster(t)
-				var other *labNode
-				for _, n := range k.running(true) {
+				var other *lab.Node
+				for _, n := range k.Running(true) {
 					if n != k.elected() {
 						other = n
 					}
@@ -130,27 +131,27 @@ func TestChangesAreSeenOverLeaders(t *testing.T) {
 // election.
 func TestChangesWithoutServers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		k := newSessionCluster(t)
-		servers := k.running(true)
+		servers := k.Running(true)
 		for _, n := range servers {
-			must(k, k.kill(n))
+			k.Must(k.Kill(n))
 		}
 		time.Sleep(time.Second)
 		for i := range 10 {
 			begun := time.Now()
-			must(k, k.at.register(fmt.Sprintf("s%d", i), 80))
+			k.Must(register(k.at, fmt.Sprintf("s%d", i), 80))
 			if took := time.Since(begun); took > 500*time.Millisecond || (i > 0 && took > 0) {
 				t.Errorf("registration %d took %v", i, took)
 			}
 		}
 		time.Sleep(time.Minute)
 		for _, n := range servers {
-			must(k, k.start(n))
+			k.Must(k.Start(n))
 		}
 		k.elected()
 		time.Sleep(time.Second)
-		_, _, services := k.elected().d.Store().State().NodeServices(nil, k.at.name)
+		_, _, services := k.elected().Store.State().NodeServices(nil, k.at.Name)
 		if len(services) != 10 {
 			t.Errorf("%d of 10 services in the catalog", len(services))
 		}

@@ -4,12 +4,12 @@ import (
 	"flag"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 var (
@@ -22,23 +22,23 @@ var (
 func TestLossKillsNobody(t *testing.T) {
 	t.Parallel()
 	harness.Heavy(t)
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+	lab.Bubble(t, func(t *testing.T) {
+		c := lab.NewCluster(t)
 		for i := range *lossyNodes {
-			d := spec{key: fmt.Sprintf("c%d", i-2), memory: true, join: []string{"s1"}}
+			d := lab.Spec{Key: fmt.Sprintf("c%d", i-2), Memory: true, Join: []string{"s1"}}
 			if i < 3 {
-				d.key, d.server = fmt.Sprintf("s%d", i+1), true
+				d.Key, d.Server = fmt.Sprintf("s%d", i+1), true
 			}
 			if i == 0 {
-				d.expect = 3
+				d.Expect = 3
 			}
-			if err := c.start(c.add(d)); err != nil {
+			if err := c.Start(c.Add(d)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		server := c.nodes["s2"]
+		server := c.Nodes["s2"]
 		critical := func() (names []string) {
-			out, err := rpc.Call(t.Context(), server.d.Caller(), rpc.HealthState, &rpc.StateRequest{ReadOptions: stale(), State: catalog.Critical})
+			out, err := rpc.Call(t.Context(), server.Caller, rpc.HealthState, &rpc.StateRequest{ReadOptions: stale(), State: catalog.Critical})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -48,17 +48,17 @@ func TestLossKillsNobody(t *testing.T) {
 			return names
 		}
 		passing := func() int {
-			out, err := rpc.Call(t.Context(), server.d.Caller(), rpc.HealthState, &rpc.StateRequest{ReadOptions: stale(), State: catalog.Passing})
+			out, err := rpc.Call(t.Context(), server.Caller, rpc.HealthState, &rpc.StateRequest{ReadOptions: stale(), State: catalog.Passing})
 			if err != nil {
 				t.Fatal(err)
 			}
 			return len(out.Checks)
 		}
-		if !c.await(30*time.Second, func() bool { return c.leader() != nil && passing() == *lossyNodes }) {
+		if !c.Await(30*time.Second, func() bool { return c.Leader() != nil && passing() == *lossyNodes }) {
 			t.Fatalf("%d of %d nodes in the catalog", passing(), *lossyNodes)
 		}
-		c.rule.Loss = 0.1
-		c.net.SetDefault(c.rule)
+		c.Rule.Loss = 0.1
+		c.Net.SetDefault(c.Rule)
 		suspected, length := 0, harness.Size(2*time.Minute, 10*time.Minute)
 		for began := time.Now(); time.Since(began) < length; time.Sleep(100 * time.Millisecond) {
 			if names := critical(); len(names) > 0 {
@@ -68,12 +68,12 @@ func TestLossKillsNobody(t *testing.T) {
 				suspected++
 			}
 		}
-		victim := c.nodes[fmt.Sprintf("c%d", *lossyNodes-3)]
+		victim := c.Nodes[fmt.Sprintf("c%d", *lossyNodes-3)]
 		began := time.Now()
-		if err := c.kill(victim); err != nil {
+		if err := c.Kill(victim); err != nil {
 			t.Fatal(err)
 		}
-		if !c.await(15*time.Second, func() bool { return len(critical()) == 1 }) {
+		if !c.Await(15*time.Second, func() bool { return len(critical()) == 1 }) {
 			t.Error("the failure of a node was not detected within 15 s")
 		}
 		t.Logf("%d nodes: gossip had a failed member in %d of %d samples; a real failure was in the catalog after %v",

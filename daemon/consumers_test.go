@@ -12,33 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
-
-// external registers an instance of a service on a node without an agent.
-func (n *node) external(t *testing.T, node, service, status string, tags ...string) {
-	t.Helper()
-	_, err := n.client.Catalog().Register(&api.CatalogRegistration{
-		Node: node, Address: "10.0.0.9", NodeMeta: map[string]string{"kind": strings.TrimRight(node, "-0123456789")},
-		Service: &api.AgentService{Service: service, Port: 80, Tags: tags},
-		Checks:  api.HealthChecks{{CheckID: service, Name: service, ServiceID: service, Status: status}},
-	}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// good returns a function that fails the test if err is set, and returns v otherwise.
-func good[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
 
 // listed is good for queries. It also checks that the answer has an index and a known
 // leader.
@@ -55,38 +33,30 @@ func listed[T any](v T, meta *api.QueryMeta, err error) func(*testing.T) (T, uin
 	}
 }
 
-// refused checks that err has the given status and text.
-func refused(t *testing.T, err error, status int, text string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), strconv.Itoa(status)) || !strings.Contains(err.Error(), text) {
-		t.Errorf("got %v, want status %d and %q", err, status, text)
-	}
-}
-
 // TestClientAgent calls the official client's methods for the agent itself.
 func TestClientAgent(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	a := n.client.Agent()
-	if host := good(a.Host())(t); host["Memory"] == nil {
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	a := n.Client.Agent()
+	if host := harness.Good(a.Host())(t); host["Memory"] == nil {
 		t.Errorf("host %v", host)
 	}
-	if v := good(a.Version())(t); v["HumanVersion"] == nil {
+	if v := harness.Good(a.Version())(t); v["HumanVersion"] == nil {
 		t.Errorf("version %v", v)
 	}
-	if m := good(a.Metrics())(t); len(m.Gauges)+len(m.Counters)+len(m.Samples) == 0 {
+	if m := harness.Good(a.Metrics())(t); len(m.Gauges)+len(m.Counters)+len(m.Samples) == 0 {
 		t.Error("no metrics")
 	}
-	if name := good(a.NodeName())(t); name != "node-a" {
+	if name := harness.Good(a.NodeName())(t); name != "node-a" {
 		t.Errorf("node name %q", name)
 	}
 	if err := a.Reload(); err != nil {
 		t.Error(err)
 	}
-	if m := good(a.MembersOpts(api.MembersOpts{Filter: `Name == "node-a"`}))(t); len(m) != 1 || !m[0].IsConsulServer() {
+	if m := harness.Good(a.MembersOpts(api.MembersOpts{Filter: `Name == "node-a"`}))(t); len(m) != 1 || !m[0].IsConsulServer() {
 		t.Errorf("members %+v", m)
 	}
 	_, err := a.UpdateDefaultACLToken("x", nil)
-	refused(t, err, http.StatusUnauthorized, "ACL support disabled")
+	lab.Refused(t, err, http.StatusUnauthorized, "ACL support disabled")
 
 	stop := make(chan struct{})
 	for name, monitor := range map[string]func(string, <-chan struct{}, *api.QueryOptions) (chan string, error){"text": a.Monitor, "JSON": a.MonitorJSON} {
@@ -100,8 +70,8 @@ func TestClientAgent(t *testing.T) {
 // TestClientAgentServices calls the official client's methods for the agent's services
 // and checks.
 func TestClientAgentServices(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	a := n.client.Agent()
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	a := n.Client.Agent()
 	two := &api.AgentServiceRegistration{
 		ID: "web-1", Name: "web", Port: 80, Tags: []string{"v1"}, Meta: map[string]string{"team": "a"},
 		Checks: api.AgentServiceChecks{
@@ -114,14 +84,14 @@ func TestClientAgentServices(t *testing.T) {
 	if err := a.ServiceRegister(&api.AgentServiceRegistration{Name: "db", Port: 5432}); err != nil {
 		t.Fatal(err)
 	}
-	if s := good(a.ServicesWithFilter(`"v1" in Tags and Meta.team == a`))(t); len(s) != 1 || s["web-1"] == nil || s["web-1"].Port != 80 {
+	if s := harness.Good(a.ServicesWithFilter(`"v1" in Tags and Meta.team == a`))(t); len(s) != 1 || s["web-1"] == nil || s["web-1"].Port != 80 {
 		t.Errorf("services %v", s)
 	}
-	if c := good(a.ChecksWithFilter(`CheckID == "two"`))(t); len(c) != 1 || c["two"].ServiceID != "web-1" {
+	if c := harness.Good(a.ChecksWithFilter(`CheckID == "two"`))(t); len(c) != 1 || c["two"].ServiceID != "web-1" {
 		t.Errorf("checks %v", c)
 	}
 	_, err := a.ServicesWithFilter("Nonsense ==")
-	refused(t, err, http.StatusInternalServerError, "Failed to create boolean expression evaluator")
+	lab.Refused(t, err, http.StatusInternalServerError, "Failed to create boolean expression evaluator")
 
 	// A blocking query for one service of the agent uses the service's hash as index.
 	s, meta, err := a.Service("web-1", nil)
@@ -141,7 +111,7 @@ func TestClientAgentServices(t *testing.T) {
 	if s := <-changed; s == nil || s.Port != 81 {
 		t.Errorf("the watch gave %+v", s)
 	}
-	if c := good(a.Checks())(t); len(c) != 1 || c["one"] == nil {
+	if c := harness.Good(a.Checks())(t); len(c) != 1 || c["one"] == nil {
 		t.Errorf("checks after a registration that replaces them: %v", c)
 	}
 
@@ -181,9 +151,9 @@ func TestClientAgentServices(t *testing.T) {
 	if status, info, err := a.AgentHealthServiceByID("nosuch"); err != nil || status != api.HealthCritical || info != nil {
 		t.Errorf("an unknown service: %s, %v, %v", status, info, err)
 	}
-	refused(t, a.ServiceDeregister("nosuch"), http.StatusNotFound, "Unknown service ID")
-	refused(t, a.CheckDeregister("nosuch"), http.StatusNotFound, "Unknown check ID")
-	refused(t, a.PassTTL("nosuch", ""), http.StatusNotFound, "Unknown check ID")
+	lab.Refused(t, a.ServiceDeregister("nosuch"), http.StatusNotFound, "Unknown service ID")
+	lab.Refused(t, a.CheckDeregister("nosuch"), http.StatusNotFound, "Unknown check ID")
+	lab.Refused(t, a.PassTTL("nosuch", ""), http.StatusNotFound, "Unknown check ID")
 
 	check := &api.AgentCheckRegistration{Name: "disk", AgentServiceCheck: api.AgentServiceCheck{TTL: "1h"}}
 	if err := a.CheckRegister(check); err != nil {
@@ -197,13 +167,13 @@ func TestClientAgentServices(t *testing.T) {
 }
 
 // startWithServices starts an agent and registers services on three other nodes.
-func startWithServices(t *testing.T) *node {
+func startWithServices(t *testing.T) *lab.Real {
 	t.Helper()
-	n := start(t, harness.Loopback(t), "-dev")
-	n.external(t, "app-1", "web", api.HealthPassing, "v1", "blue")
-	n.external(t, "app-2", "web", api.HealthCritical, "v1", "green")
-	n.external(t, "db-1", "db", api.HealthPassing)
-	if _, err := n.client.Catalog().Register(&api.CatalogRegistration{
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	n.External(t, "app-1", "web", api.HealthPassing, "v1", "blue")
+	n.External(t, "app-2", "web", api.HealthCritical, "v1", "green")
+	n.External(t, "db-1", "db", api.HealthPassing)
+	if _, err := n.Client.Catalog().Register(&api.CatalogRegistration{
 		Node: "app-1", SkipNodeUpdate: true,
 		Service: &api.AgentService{
 			Kind: api.ServiceKindConnectProxy, Service: "web-proxy", Port: 81, Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: "web"},
@@ -218,7 +188,7 @@ func startWithServices(t *testing.T) *node {
 // checks, with their filters.
 func TestClientQueries(t *testing.T) {
 	n := startWithServices(t)
-	c, h := n.client.Catalog(), n.client.Health()
+	c, h := n.Client.Catalog(), n.Client.Health()
 	app := &api.QueryOptions{NodeMeta: map[string]string{"kind": "app"}}
 
 	nodes := func(list []*api.Node) (out []string) {
@@ -315,8 +285,8 @@ func TestClientQueries(t *testing.T) {
 // status.
 func TestClientCatalog(t *testing.T) {
 	n := startWithServices(t)
-	c, h := n.client.Catalog(), n.client.Health()
-	if dcs := good(c.Datacenters())(t); !slices.Equal(dcs, []string{"dc1"}) {
+	c, h := n.Client.Catalog(), n.Client.Health()
+	if dcs := harness.Good(c.Datacenters())(t); !slices.Equal(dcs, []string{"dc1"}) {
 		t.Errorf("datacenters %v", dcs)
 	}
 	for _, q := range []*api.QueryOptions{{Near: "_agent"}, {AllowStale: true},
@@ -326,9 +296,9 @@ func TestClientCatalog(t *testing.T) {
 		}
 	}
 	_, _, err := h.Service("web", "", false, &api.QueryOptions{Filter: "Nonsense.Field == 1"})
-	refused(t, err, http.StatusInternalServerError, "Failed to create boolean expression evaluator")
+	lab.Refused(t, err, http.StatusInternalServerError, "Failed to create boolean expression evaluator")
 	_, _, err = c.Nodes(&api.QueryOptions{Datacenter: "nowhere"})
-	refused(t, err, http.StatusInternalServerError, "No path to datacenter")
+	lab.Refused(t, err, http.StatusInternalServerError, "No path to datacenter")
 
 	one, _ := listed(c.Node("app-1", nil))(t)
 	list, _ := listed(c.NodeServiceList("app-1", nil))(t)
@@ -344,20 +314,20 @@ func TestClientCatalog(t *testing.T) {
 	if got, _ := listed(c.Service("web", "", nil))(t); len(got) != 1 {
 		t.Errorf("%d instances after one was deregistered", len(got))
 	}
-	s := n.client.Status()
-	if leader, peers := good(s.Leader())(t), good(s.Peers())(t); leader != n.addr+":8300" || !slices.Equal(peers, []string{leader}) {
+	s := n.Client.Status()
+	if leader, peers := harness.Good(s.Leader())(t), harness.Good(s.Peers())(t); leader != n.Addr+":8300" || !slices.Equal(peers, []string{leader}) {
 		t.Errorf("leader %s, peers %v", leader, peers)
 	}
 	_, err = s.LeaderWithQueryOptions(&api.QueryOptions{Datacenter: "nowhere"})
-	refused(t, err, http.StatusInternalServerError, "No path to datacenter")
+	lab.Refused(t, err, http.StatusInternalServerError, "No path to datacenter")
 }
 
 // TestRegistratorLike registers services as container registrators do: with each type
 // of check, repeatedly, and with the removal of stale services.
 func TestRegistratorLike(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	a := n.client.Agent()
-	if leader := good(n.client.Status().Leader())(t); leader == "" {
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	a := n.Client.Agent()
+	if leader := harness.Good(n.Client.Status().Leader())(t); leader == "" {
 		t.Fatal("no leader")
 	}
 	forms := map[string]*api.AgentServiceCheck{
@@ -381,7 +351,7 @@ func TestRegistratorLike(t *testing.T) {
 		}
 	}
 	types := map[string]string{}
-	for _, c := range good(a.Checks())(t) {
+	for _, c := range harness.Good(a.Checks())(t) {
 		types[c.ServiceName] = c.Type
 	}
 	for form := range forms {
@@ -393,19 +363,19 @@ func TestRegistratorLike(t *testing.T) {
 			t.Errorf("check of %s has type %q", form, types[form])
 		}
 	}
-	refused(t, a.ServiceRegister(&api.AgentServiceRegistration{Name: "bad", Check: &api.AgentServiceCheck{Interval: "10s"}}), http.StatusBadRequest, "")
-	for id := range good(a.Services())(t) {
+	lab.Refused(t, a.ServiceRegister(&api.AgentServiceRegistration{Name: "bad", Check: &api.AgentServiceCheck{Interval: "10s"}}), http.StatusBadRequest, "")
+	for id := range harness.Good(a.Services())(t) {
 		if strings.HasPrefix(id, "host:") {
 			if err := a.ServiceDeregister(id); err != nil {
 				t.Error(err)
 			}
 		}
 	}
-	if left, checks := good(a.Services())(t), good(a.Checks())(t); len(left) != 0 || len(checks) != 0 {
+	if left, checks := harness.Good(a.Services())(t), harness.Good(a.Checks())(t); len(left) != 0 || len(checks) != 0 {
 		t.Errorf("services %v and checks %v are left", left, checks)
 	}
 	harness.Await(t, "the catalog without them", func() bool {
-		names, _, err := n.client.Catalog().Services(nil)
+		names, _, err := n.Client.Catalog().Services(nil)
 		return err == nil && len(names) == 1
 	})
 }
@@ -413,21 +383,21 @@ func TestRegistratorLike(t *testing.T) {
 // TestFabioLike does what Fabio does: it watches all checks with a blocking query and
 // reads the addresses of passing services after each change.
 func TestFabioLike(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	if self := good(n.client.Agent().Self())(t); self["Config"]["Datacenter"] != "dc1" {
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	if self := harness.Good(n.Client.Agent().Self())(t); self["Config"]["Datacenter"] != "dc1" {
 		t.Fatalf("self %v", self)
 	}
 	var index uint64
 	routes := func() []string {
 		t.Helper()
-		checks, next := listed(n.client.Health().State(api.HealthAny, &api.QueryOptions{RequireConsistent: true, WaitIndex: index}))(t)
+		checks, next := listed(n.Client.Health().State(api.HealthAny, &api.QueryOptions{RequireConsistent: true, WaitIndex: index}))(t)
 		index = next
 		var out []string
 		for _, c := range checks {
 			if c.Status != api.HealthPassing || !slices.ContainsFunc(c.ServiceTags, func(t string) bool { return strings.HasPrefix(t, "urlprefix-") }) {
 				continue
 			}
-			instances, _ := listed(n.client.Catalog().Service(c.ServiceName, "", nil))(t)
+			instances, _ := listed(n.Client.Catalog().Service(c.ServiceName, "", nil))(t)
 			for _, s := range instances {
 				if s.Node == c.Node && s.ServiceID == c.ServiceID {
 					out = append(out, strings.TrimPrefix(s.ServiceTags[0], "urlprefix-")+" "+s.Address+":"+strconv.Itoa(s.ServicePort))
@@ -443,23 +413,23 @@ func TestFabioLike(t *testing.T) {
 		}
 	}
 	follow()
-	n.external(t, "app-1", "web", api.HealthPassing, "urlprefix-/a")
-	n.external(t, "app-1", "plain", api.HealthPassing)
+	n.External(t, "app-1", "web", api.HealthPassing, "urlprefix-/a")
+	n.External(t, "app-1", "plain", api.HealthPassing)
 	follow("/a 10.0.0.9:80")
-	n.external(t, "app-1", "web", api.HealthCritical, "urlprefix-/a")
+	n.External(t, "app-1", "web", api.HealthCritical, "urlprefix-/a")
 	follow()
-	n.external(t, "app-1", "web", api.HealthPassing, "urlprefix-/a")
+	n.External(t, "app-1", "web", api.HealthPassing, "urlprefix-/a")
 	follow("/a 10.0.0.9:80")
 }
 
 // TestTraefikLike does what Traefik does: it watches the list of services and the
 // passing instances of each, with stale reads, a filter and tags.
 func TestTraefikLike(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
 	stale := func(index uint64) *api.QueryOptions {
 		return &api.QueryOptions{AllowStale: true, WaitIndex: index, Filter: `ServiceTags contains "traefik.enable=true"`}
 	}
-	names, index := listed(n.client.Catalog().Services(stale(0)))(t)
+	names, index := listed(n.Client.Catalog().Services(stale(0)))(t)
 	if len(names) != 0 {
 		t.Fatalf("services %v", names)
 	}
@@ -470,7 +440,7 @@ func TestTraefikLike(t *testing.T) {
 	woken := make(chan result, 1)
 	go func(index uint64) {
 		for { // the agent's first synchronisation may end the wait too
-			names, meta, err := n.client.Catalog().Services(stale(index))
+			names, meta, err := n.Client.Catalog().Services(stale(index))
 			if err != nil || len(names) > 0 || meta.LastIndex <= index {
 				woken <- result{names, err}
 				return
@@ -478,20 +448,20 @@ func TestTraefikLike(t *testing.T) {
 			index = meta.LastIndex
 		}
 	}(index)
-	n.external(t, "app-1", "web", api.HealthPassing, "traefik.enable=true", "v1")
+	n.External(t, "app-1", "web", api.HealthPassing, "traefik.enable=true", "v1")
 	if r := <-woken; r.err != nil || !slices.Contains(r.names["web"], "traefik.enable=true") {
 		t.Fatalf("services %v, %v", r.names, r.err)
 	}
-	_, index = listed(n.client.Health().Service("web", "traefik.enable=true", true, onPort80(0)))(t)
+	_, index = listed(n.Client.Health().Service("web", "traefik.enable=true", true, onPort80(0)))(t)
 	gone := make(chan []*api.ServiceEntry, 1)
 	go func() {
-		list, _, err := n.client.Health().Service("web", "traefik.enable=true", true, onPort80(index))
+		list, _, err := n.Client.Health().Service("web", "traefik.enable=true", true, onPort80(index))
 		if err != nil {
 			t.Error(err)
 		}
 		gone <- list
 	}()
-	n.external(t, "app-1", "web", api.HealthWarning, "traefik.enable=true", "v1")
+	n.External(t, "app-1", "web", api.HealthWarning, "traefik.enable=true", "v1")
 	if list := <-gone; len(list) != 0 {
 		t.Errorf("%d passing instances after a warning", len(list))
 	}
@@ -504,10 +474,10 @@ func onPort80(index uint64) *api.QueryOptions {
 // TestPrometheusLike sends the plain HTTP requests of Prometheus's consul_sd, with
 // index, wait, stale and node metadata, and checks the headers that such clients read.
 func TestPrometheusLike(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
 	get := func(path string, q url.Values) (string, uint64) {
 		t.Helper()
-		r, err := http.Get("http://" + n.addr + ":8500" + path + "?" + q.Encode())
+		r, err := http.Get("http://" + n.Addr + ":8500" + path + "?" + q.Encode())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -525,7 +495,7 @@ func TestPrometheusLike(t *testing.T) {
 	query := func(index uint64) url.Values {
 		return url.Values{"index": {fmt.Sprint(index)}, "wait": {"30s"}, "stale": {""}, "node-meta": {"kind:app"}}
 	}
-	n.external(t, "db-1", "elsewhere", api.HealthPassing, "metrics")
+	n.External(t, "db-1", "elsewhere", api.HealthPassing, "metrics")
 	body, index := get("/v1/catalog/services", query(0))
 	if body != "{}" {
 		t.Fatalf("services %s", body)
@@ -536,7 +506,7 @@ func TestPrometheusLike(t *testing.T) {
 		for index, body := index, "{}"; body == "{}"; body, index = get("/v1/catalog/services", query(index)) {
 		}
 	}()
-	n.external(t, "app-1", "web", api.HealthPassing, "metrics")
+	n.External(t, "app-1", "web", api.HealthPassing, "metrics")
 	<-done
 	tagged := func(index uint64) url.Values {
 		q := query(index)
@@ -547,7 +517,7 @@ func TestPrometheusLike(t *testing.T) {
 	if !strings.Contains(body, `"app-1"`) || !strings.Contains(body, `"passing"`) {
 		t.Fatalf("instances %s", body)
 	}
-	n.external(t, "app-1", "web", api.HealthCritical, "metrics")
+	n.External(t, "app-1", "web", api.HealthCritical, "metrics")
 	body, next := get("/v1/health/service/web", tagged(index))
 	if next <= index || !strings.Contains(body, `"critical"`) {
 		t.Errorf("at %d after %d: %s", next, index, body)

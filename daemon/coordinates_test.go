@@ -3,11 +3,11 @@ package daemon_test
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
 )
 
@@ -15,23 +15,23 @@ import (
 // disable_coordinates is set, and that a query with Near sorts nodes by distance.
 func TestCoordinates(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+	lab.Bubble(t, func(t *testing.T) {
+		c := lab.NewCluster(t)
 		for i, key := range []string{"s1", "s2", "c1", "c2", "c3"} {
-			c.add(spec{key: key, server: i < 2, memory: true, bootstrap: i == 0, join: []string{"s1"}})
+			c.Add(lab.Spec{Key: key, Server: i < 2, Memory: true, Bootstrap: i == 0, Join: []string{"s1"}})
 		}
-		c.nodes["c3"].args = append(c.nodes["c3"].args, "-hcl=disable_coordinates = true")
-		for _, key := range c.order {
+		c.Nodes["c3"].Args = append(c.Nodes["c3"].Args, "-hcl=disable_coordinates = true")
+		for _, key := range c.Order {
 			if key != "c1" {
-				c.net.SetLink(c.nodes["c1"].ip, c.nodes[key].ip, memnet.Rule{Delay: 40 * time.Millisecond})
+				c.Net.SetLink(c.Nodes["c1"].IP, c.Nodes[key].IP, memnet.Rule{Delay: 40 * time.Millisecond})
 			}
 		}
-		for _, key := range c.order {
-			if err := c.start(c.nodes[key]); err != nil {
+		for _, key := range c.Order {
+			if err := c.Start(c.Nodes[key]); err != nil {
 				t.Fatal(err)
 			}
 		}
-		client := c.nodes["c2"].d.Caller()
+		client := c.Nodes["c2"].Caller
 		places := func() map[string]*catalog.Coordinate {
 			out, err := rpc.Call(t.Context(), client, rpc.CoordinateNodes, &rpc.CoordinateNodesRequest{})
 			if err != nil {
@@ -43,7 +43,7 @@ func TestCoordinates(t *testing.T) {
 			}
 			return found
 		}
-		if !c.await(45*time.Second, func() bool { return len(places()) == 4 }) {
+		if !c.Await(45*time.Second, func() bool { return len(places()) == 4 }) {
 			t.Fatalf("only %v have coordinates after 45 s", places())
 		}
 		time.Sleep(3 * time.Minute) // gossip needs this long to measure the distances

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
 )
 
@@ -37,13 +37,13 @@ func TestAgentsShareTheWAN(t *testing.T) {
 	harness.Long(t, "eighteen agents for minutes of fake time")
 	t.Parallel()
 	harness.Heavy(t)
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		var here, there []*labNode
-		start := func(s spec) *labNode {
+	lab.Bubble(t, func(t *testing.T) {
+		c := lab.NewCluster(t)
+		var here, there []*lab.Node
+		start := func(s lab.Spec) *lab.Node {
 			t.Helper()
-			n := c.add(s)
-			if err := c.start(n); err != nil {
+			n := c.Add(s)
+			if err := c.Start(n); err != nil {
 				t.Fatal(err)
 			}
 			return n
@@ -53,29 +53,29 @@ func TestAgentsShareTheWAN(t *testing.T) {
 			if i == 0 {
 				expect = 3
 			}
-			here = append(here, start(spec{
-				key: fmt.Sprintf("s%d", i+1), server: true, expect: expect, join: []string{"s1"}, flags: []string{"-datacenter=dc1"},
+			here = append(here, start(lab.Spec{
+				Key: fmt.Sprintf("s%d", i+1), Server: true, Expect: expect, Join: []string{"s1"}, Flags: []string{"-datacenter=dc1"},
 			}))
-			there = append(there, start(spec{
-				key: fmt.Sprintf("t%d", i+1), server: true, expect: expect, join: []string{"t1"}, flags: []string{"-datacenter=dc2", "-retry-join-wan=s1"},
+			there = append(there, start(lab.Spec{
+				Key: fmt.Sprintf("t%d", i+1), Server: true, Expect: expect, Join: []string{"t1"}, Flags: []string{"-datacenter=dc2", "-retry-join-wan=s1"},
 			}))
 		}
 		for _, a := range here {
 			for _, b := range there {
-				c.net.SetLink(a.ip, b.ip, memnet.Rule{Delay: 50 * time.Millisecond})
+				c.Net.SetLink(a.IP, b.IP, memnet.Rule{Delay: 50 * time.Millisecond})
 			}
 		}
 		name := func(i int) string { return fmt.Sprintf("web-%d", i) }
 		change := func(n int) error {
 			i := n % sharedNames
-			_, err := rpc.Call(t.Context(), there[0].d.Caller(), rpc.CatalogRegister, &rpc.RegisterRequest{
+			_, err := rpc.Call(t.Context(), there[0].Caller, rpc.CatalogRegister, &rpc.RegisterRequest{
 				Registration: catalog.Registration{Node: &catalog.Node{Name: "host", Address: "10.9.0.1"},
 					Service: &catalog.Service{Name: name(i), Port: 1 + n}},
 			})
 			return err
 		}
 		for i := range sharedNames {
-			if !c.await(time.Minute, func() bool { return change(i) == nil }) {
+			if !c.Await(time.Minute, func() bool { return change(i) == nil }) {
 				t.Fatal("dc2 accepts no writes")
 			}
 		}
@@ -84,7 +84,7 @@ func TestAgentsShareTheWAN(t *testing.T) {
 		shared := func() (least, most int) {
 			least = sharedNames
 			for _, s := range here {
-				st, ok := s.d.AllViews().Stats("dc2")
+				st, ok := s.Views.Stats("dc2")
 				if !ok {
 					return 0, 0
 				}
@@ -92,10 +92,10 @@ func TestAgentsShareTheWAN(t *testing.T) {
 			}
 			return least, most
 		}
-		asks := func(n *labNode) bool {
+		asks := func(n *lab.Node) bool {
 			for i := range sharedNames {
 				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-				v, _, err := n.d.Names().Service(ctx, "dc2", name(i))
+				v, _, err := n.Views.Service(ctx, "dc2", name(i))
 				cancel()
 				if err != nil || v == nil {
 					return false
@@ -106,10 +106,10 @@ func TestAgentsShareTheWAN(t *testing.T) {
 		agents := 0
 		add := func() {
 			t.Helper()
-			n := start(spec{key: fmt.Sprintf("c%d", agents+1), memory: true, join: []string{"s1", "s2", "s3"}, flags: []string{"-datacenter=dc1"}})
+			n := start(lab.Spec{Key: fmt.Sprintf("c%d", agents+1), Memory: true, Join: []string{"s1", "s2", "s3"}, Flags: []string{"-datacenter=dc1"}})
 			agents++
-			if !c.await(time.Minute, func() bool { return asks(n) }) {
-				t.Fatalf("%s cannot resolve the names after a minute", n.key)
+			if !c.Await(time.Minute, func() bool { return asks(n) }) {
+				t.Fatalf("%s cannot resolve the names after a minute", n.Key)
 			}
 		}
 		// cost returns the traffic between the datacenters in a minute with a change
@@ -119,7 +119,7 @@ func TestAgentsShareTheWAN(t *testing.T) {
 			count := func(sign int) {
 				for _, a := range here {
 					for _, b := range there {
-						for _, x := range []memnet.Counters{c.net.Counters(a.ip, b.ip), c.net.Counters(b.ip, a.ip)} {
+						for _, x := range []memnet.Counters{c.Net.Counters(a.IP, b.IP), c.Net.Counters(b.IP, a.IP)} {
 							sum.count += sign * (x.Packets + x.Segments)
 							sum.gossip += int64(sign) * x.PacketBytes
 							sum.streams += int64(sign) * x.StreamBytes
@@ -155,11 +155,11 @@ func TestAgentsShareTheWAN(t *testing.T) {
 			t.Errorf("%d agents cost %v, %d agents %v", agents, many, few, one)
 		}
 		var all sync.WaitGroup
-		for _, n := range c.nodes {
-			if !n.server {
+		for _, n := range c.Nodes {
+			if !n.Server {
 				all.Go(func() {
 					if !asks(n) {
-						t.Errorf("%s can no longer resolve all names", n.key)
+						t.Errorf("%s can no longer resolve all names", n.Key)
 					}
 				})
 			}

@@ -23,23 +23,25 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/link"
 	"consul.internal/rpc/remote"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // enrolBranch adds the first server of a branch, which links to the given address. It starts the server after prepare.
-func (f *fleet) enrolBranch(key, site, hub string, prepare func(*trust.Identity)) {
-	f.t.Helper()
-	code, n := f.invite("fra1", rpc.InviteRequest{Role: trust.NewBranch, Site: site, Services: []string{"web"}}), f.add(spec{key: key})
-	e, err := f.apply(n.ip, key, code)
-	mustSucceed(f.t, err)
+func enrolBranch(f *lab.Fleet, key, site, hub string, prepare func(*trust.Identity)) {
+	f.T.Helper()
+	code, n := f.Invite("fra1", rpc.InviteRequest{Role: trust.NewBranch, Site: site, Services: []string{"web"}}), f.Add(lab.Spec{Key: key})
+	e, err := f.Apply(n.IP, key, code)
+	harness.Must(f.T, err)
 	e.Hubs = []string{hub + ":8300"}
-	for _, other := range f.nodes {
-		if other != n && other.ip != hub {
-			f.net.Cut(n.ip, other.ip)
+	for _, other := range f.Nodes {
+		if other != n && other.IP != hub {
+			f.Net.Cut(n.IP, other.IP)
 		}
 	}
 	prepare(e.Identity)
-	f.install(n, e)
-	f.wantWeb(key, key, site)
+	f.Install(n, e)
+	f.WantWeb(key, key, site)
 }
 
 // recorder keeps what a branch receives, without TLS.
@@ -61,12 +63,12 @@ func (r *recorder) String() string {
 }
 
 // record runs a proxy at ip between a branch and fra1. It has the keys of both, and so can end TLS in the middle.
-func (f *fleet) record(into *recorder, ip string, branch *trust.Identity) {
-	ctx, host, hubAddr := f.t.Context(), f.net.Host(ip), f.nodes["fra1"].ip+":8300"
-	hubCert, err1 := f.identity("fra1").Certificate()
+func record(f *lab.Fleet, into *recorder, ip string, branch *trust.Identity) {
+	ctx, host, hubAddr := f.T.Context(), f.Net.Host(ip), f.Nodes["fra1"].IP+":8300"
+	hubCert, err1 := f.Identity("fra1").Certificate()
 	branchCert, err2 := branch.Certificate()
 	l, err3 := host.Listen(ctx, ip+":8300")
-	mustSucceed(f.t, err1, err2, err3)
+	harness.Must(f.T, err1, err2, err3)
 	var wg sync.WaitGroup
 	serve := func(raw net.Conn) {
 		defer raw.Close()
@@ -99,17 +101,17 @@ func (f *fleet) record(into *recorder, ip string, branch *trust.Identity) {
 			wg.Go(func() { serve(c) })
 		}
 	})
-	f.t.Cleanup(func() {
+	f.T.Cleanup(func() {
 		_ = l.Close()
 		wg.Wait()
 	})
 }
 
 // disk returns the content of all files of a machine.
-func (f *fleet) disk(key string) string {
+func disk(f *lab.Fleet, key string) string {
 	var all strings.Builder
-	for _, dir := range []string{f.nodes[key].dir, f.nodes[key].dir + ".hcl", f.identityDir(key)} {
-		mustSucceed(f.t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	for _, dir := range []string{f.Nodes[key].Dir(), f.Nodes[key].Dir() + ".hcl", f.IdentityDir(key)} {
+		harness.Must(f.T, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || !entry.Type().IsRegular() {
 				return err
 			}
@@ -122,15 +124,15 @@ func (f *fleet) disk(key string) string {
 }
 
 // linkAs makes a link to fra1 with a machine's certificate, and returns a connection on which the branch checks nothing.
-func (f *fleet) linkAs(certificate *tlsx.Protocol, datacenter string) (*remote.Conn, error) {
+func linkAs(f *lab.Fleet, certificate *tlsx.Protocol, datacenter string) (*remote.Conn, error) {
 	const firstCalls = 0xc2
-	id, hub := trust.NewSite("", false).ID, f.nodes["fra1"].ip+":8300"
+	id, hub := trust.NewSite("", false).ID, f.Nodes["fra1"].IP+":8300"
 	self := link.Peer{Datacenter: datacenter, ID: id, Name: "copy", Gossip: netip.AddrPortFrom(gossip.Placeholder(datacenter, id), 8302)}
 	links := link.New(link.Config{Self: self, Hubs: []string{hub}}, link.Deps{
-		TLS: certificate, Dial: f.net.Host(applicant).Dial, Lookup: f.lookup, Serve: func(c net.Conn) { _ = c.Close() }, Logger: zap.NewNop(),
+		TLS: certificate, Dial: f.Net.Host(applicant).Dial, Lookup: f.Lookup, Serve: func(c net.Conn) { _ = c.Close() }, Logger: zap.NewNop(),
 	})
-	mustSucceed(f.t, links.Open(f.t.Context()))
-	if !f.await(3*time.Second, func() bool { return len(links.All()) > 0 }) {
+	harness.Must(f.T, links.Open(f.T.Context()))
+	if !f.Await(3*time.Second, func() bool { return len(links.All()) > 0 }) {
 		return nil, errors.Join(fmt.Errorf("%+v", links.Status(func(*link.Link) string { return "" })), links.Close())
 	}
 	l := links.All()[0]
@@ -141,26 +143,19 @@ func (f *fleet) linkAs(certificate *tlsx.Protocol, datacenter string) (*remote.C
 		}
 		return c, err
 	}})
-	mustSucceed(f.t, err)
-	f.t.Cleanup(func() { mustSucceed(f.t, conn.Close(), links.Close()) })
+	harness.Must(f.T, err)
+	f.T.Cleanup(func() { harness.Must(f.T, conn.Close(), links.Close()) })
 	return conn, nil
 }
 
 // wantText waits until the reply to a request has a text.
-func (f *fleet) wantText(at, token, line, text string) (reply string) {
-	f.t.Helper()
-	f.eventually(line+" at "+at, func() (err error) {
-		if reply, err = f.request(at, token, line, ""); err == nil && !strings.Contains(reply, text) {
+func wantText(f *lab.Fleet, at, token, line, text string) (reply string) {
+	f.T.Helper()
+	f.Retry(line+" at "+at, func() (err error) {
+		if reply, err = f.Request(at, token, line, ""); err == nil && !strings.Contains(reply, text) {
 			err = fmt.Errorf("%q is not in %s", text, reply)
 		}
 		return err
 	})
 	return reply
-}
-
-func (f *fleet) wantDenied(at, token, line, body, text string) {
-	f.t.Helper()
-	_, err := f.request(at, token, line, body)
-	f.wantRefusal(err, ": 403 ")
-	f.wantRefusal(err, text)
 }

@@ -13,6 +13,8 @@ import (
 	"consul.internal/httpapi/situation"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // rebuilding is the command line of "consul init -restore".
@@ -24,36 +26,36 @@ type rebuilding struct {
 }
 
 // rebuild sets up a server as the command does after it has found no former server.
-func (f *fleet) rebuild(r rebuilding) {
-	f.t.Helper()
+func rebuild(f *lab.Fleet, r rebuilding) {
+	f.T.Helper()
 	backup, _, err := identity.ReadBackup(strings.NewReader(r.snapshot))
-	mustSucceed(f.t, err)
-	for _, lost := range f.nodes {
-		if lost.ip == r.ip {
-			lost.end.Wait() // frees the ports
+	harness.Must(f.T, err)
+	for _, lost := range f.Nodes {
+		if lost.IP == r.ip {
+			lost.AwaitExit() // frees the ports
 		}
 	}
-	n := f.add(spec{key: r.key, name: r.name, ip: r.ip})
-	id, err := trust.Recover(backup, trust.Recovery{Name: n.name, Force: r.force}, time.Now())
-	mustSucceed(f.t, err, os.WriteFile(n.dir+".snap", []byte(r.snapshot), 0o600))
+	n := f.Add(lab.Spec{Key: r.key, Name: r.name, IP: r.ip})
+	id, err := trust.Recover(backup, trust.Recovery{Name: n.Name, Force: r.force}, time.Now())
+	harness.Must(f.T, err, os.WriteFile(n.Dir()+".snap", []byte(r.snapshot), 0o600))
 	e := &identity.EnrolResult{Identity: id, Primary: "fra", FoundsSite: true}
 	if r.join != "" {
-		e.Join = []string{f.nodes[r.join].ip}
+		e.Join = []string{f.Nodes[r.join].IP}
 	}
 	if id.Self.Site.Branch {
-		e.Hubs = []string{f.nodes[r.join].ip + ":8300"}
+		e.Hubs = []string{f.Nodes[r.join].IP + ":8300"}
 	}
-	n.args = append(n.args, "-restore="+n.dir+".snap")
-	f.install(n, e)
+	n.Args = append(n.Args, "-restore="+n.Dir()+".snap")
+	f.Install(n, e)
 }
 
-func (f *fleet) snapshot(at string) string { return f.must(at, "GET /v1/snapshot", "") }
+func saveSnapshot(f *lab.Fleet, at string) string { return f.Insist(at, "GET /v1/snapshot", "") }
 
 // wantKey waits until an agent reads a value from the KV store. The path may have a query.
-func (f *fleet) wantKey(at, path, want string) {
-	f.t.Helper()
-	f.eventually(path+" at "+at, func() error {
-		got, err := f.request(at, f.root, "GET /v1/kv/"+path, "")
+func wantKey(f *lab.Fleet, at, path, want string) {
+	f.T.Helper()
+	f.Retry(path+" at "+at, func() error {
+		got, err := f.Request(at, f.Root, "GET /v1/kv/"+path, "")
 		if err == nil && got != want {
 			err = fmt.Errorf("got %q, want %q", got, want)
 		}
@@ -61,10 +63,10 @@ func (f *fleet) wantKey(at, path, want string) {
 	})
 }
 
-func (f *fleet) wantRebuild(at string, want trust.RebuildState) {
-	f.t.Helper()
-	f.eventually("the state of the rebuild at "+at, func() error {
-		if got := f.identity(at).Ledger.Rebuild.State; got != want {
+func wantRebuild(f *lab.Fleet, at string, want trust.RebuildState) {
+	f.T.Helper()
+	f.Retry("the state of the rebuild at "+at, func() error {
+		if got := f.Identity(at).Ledger.Rebuild.State; got != want {
 			return fmt.Errorf("got %d, want %d", got, want)
 		}
 		return nil
@@ -72,22 +74,22 @@ func (f *fleet) wantRebuild(at string, want trust.RebuildState) {
 }
 
 // oldAndLive saves a snapshot of fra in which the key "data" is "old", and then sets that key to "live".
-func (f *fleet) oldAndLive() (snapshot string) {
-	f.must("fra1", "PUT /v1/kv/data", "old")
-	snapshot = f.snapshot("fra1")
-	f.must("fra1", "PUT /v1/kv/data", "live")
+func oldAndLive(f *lab.Fleet) (snapshot string) {
+	f.Insist("fra1", "PUT /v1/kv/data", "old")
+	snapshot = saveSnapshot(f, "fra1")
+	f.Insist("fra1", "PUT /v1/kv/data", "live")
 	return snapshot
 }
 
 // replaceGossipKey revokes a new client agent, waits until the machine has the next key, and returns the former key.
-func (f *fleet) replaceGossipKey(machine string) (former string) {
-	f.t.Helper()
-	former = f.identity(machine).Ledger.LAN.Keys[0]
-	_, err := f.apply("10.9.9.9", "retired", f.invite("fra1", rpc.InviteRequest{}))
-	mustSucceed(f.t, err)
-	f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "retired"}`)
-	f.eventually("a new gossip key", func() error {
-		if slices.Contains(f.identity(machine).Ledger.LAN.Keys, former) {
+func replaceGossipKey(f *lab.Fleet, machine string) (former string) {
+	f.T.Helper()
+	former = f.Identity(machine).Ledger.LAN.Keys[0]
+	_, err := f.Apply("10.9.9.9", "retired", f.Invite("fra1", rpc.InviteRequest{}))
+	harness.Must(f.T, err)
+	f.Insist("fra1", "PUT /v1/enrolment/revoke", `{"Node": "retired"}`)
+	f.Retry("a new gossip key", func() error {
+		if slices.Contains(f.Identity(machine).Ledger.LAN.Keys, former) {
 			return errors.New(machine + " has the former one")
 		}
 		return nil
@@ -99,29 +101,29 @@ func (f *fleet) replaceGossipKey(machine string) (former string) {
 func TestRebuildFromOldSnapshot(t *testing.T) {
 	for _, where := range []string{"same address", "same address and name", "new address"} {
 		t.Run(where, func(t *testing.T) {
-			withFleet(t, func(f *fleet) {
-				f.enrol("on", trust.Client, "fra")
-				f.enrol("off", trust.Client, "fra")
-				snapshot := f.oldAndLive()
-				first := f.replaceGossipKey("on")
-				second := f.identity("on").Ledger.LAN.Keys[0]
-				mustSucceed(f.t, f.kill(f.nodes["off"]), f.kill(f.nodes["fra1"]))
+			lab.WithFleet(t, func(f *lab.Fleet) {
+				f.Enrol("on", trust.Client, "fra")
+				f.Enrol("off", trust.Client, "fra")
+				snapshot := oldAndLive(f)
+				first := replaceGossipKey(f, "on")
+				second := f.Identity("on").Ledger.LAN.Keys[0]
+				harness.Must(f.T, f.Kill(f.Nodes["off"]), f.Kill(f.Nodes["fra1"]))
 				r := rebuilding{key: "new", snapshot: snapshot}
 				if where != "new address" {
-					r.ip = f.nodes["fra1"].ip
+					r.ip = f.Nodes["fra1"].IP
 				}
 				if where == "same address and name" {
 					r.name = "fra1"
 				}
-				f.rebuild(r)
-				f.wantKey("on", "data?raw", "old")
-				f.wait(10 * time.Minute)
-				mustSucceed(f.t, f.start(f.nodes["off"]), f.stop(f.nodes["on"]), f.start(f.nodes["on"]))
+				rebuild(f, r)
+				wantKey(f, "on", "data?raw", "old")
+				time.Sleep(10 * time.Minute)
+				harness.Must(f.T, f.Start(f.Nodes["off"]), f.Stop(f.Nodes["on"]), f.Start(f.Nodes["on"]))
 				for _, client := range []string{"on", "off"} {
-					f.wantKey(client, "data?raw", "old")
-					f.wantWeb("new", client, "fra")
-					if keys := f.identity(client).Ledger.LAN.Keys; slices.Contains(keys, first) || slices.Contains(keys, second) {
-						f.t.Errorf("%s has a gossip key from before the rebuild", client)
+					wantKey(f, client, "data?raw", "old")
+					f.WantWeb("new", client, "fra")
+					if keys := f.Identity(client).Ledger.LAN.Keys; slices.Contains(keys, first) || slices.Contains(keys, second) {
+						f.T.Errorf("%s has a gossip key from before the rebuild", client)
 					}
 				}
 			})
@@ -131,45 +133,45 @@ func TestRebuildFromOldSnapshot(t *testing.T) {
 
 // TestRebuildRevokesUnknownServers switches on the majority of the former servers, which the snapshot does not know.
 func TestRebuildRevokesUnknownServers(t *testing.T) {
-	withFleet(t, func(f *fleet) {
-		f.enrol("c", trust.Client, "fra")
-		f.enrol("ams1", trust.NewDatacenter, "ams")
-		snapshot := f.oldAndLive()
-		f.enrol("late1", trust.Server, "fra")
-		f.enrol("late2", trust.Server, "fra")
-		f.wait(30 * time.Second) // until all are voters
-		mustSucceed(f.t, f.kill(f.nodes["c"]), f.kill(f.nodes["fra1"]), f.kill(f.nodes["late1"]), f.kill(f.nodes["late2"]))
-		f.rebuild(rebuilding{key: "new", ip: f.nodes["fra1"].ip, snapshot: snapshot, join: "ams1"})
-		f.wantKey("ams1", "data?raw&dc=fra", "old")
-		mustSucceed(f.t, f.start(f.nodes["late1"]), f.start(f.nodes["late2"]), f.start(f.nodes["c"]))
-		f.wait(time.Minute)
-		f.wantKey("c", "data?raw", "old")
-		f.wantKey("ams1", "data?raw&dc=fra", "old")
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("c", trust.Client, "fra")
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		snapshot := oldAndLive(f)
+		f.Enrol("late1", trust.Server, "fra")
+		f.Enrol("late2", trust.Server, "fra")
+		time.Sleep(30 * time.Second) // until all are voters
+		harness.Must(f.T, f.Kill(f.Nodes["c"]), f.Kill(f.Nodes["fra1"]), f.Kill(f.Nodes["late1"]), f.Kill(f.Nodes["late2"]))
+		rebuild(f, rebuilding{key: "new", ip: f.Nodes["fra1"].IP, snapshot: snapshot, join: "ams1"})
+		wantKey(f, "ams1", "data?raw&dc=fra", "old")
+		harness.Must(f.T, f.Start(f.Nodes["late1"]), f.Start(f.Nodes["late2"]), f.Start(f.Nodes["c"]))
+		time.Sleep(time.Minute)
+		wantKey(f, "c", "data?raw", "old")
+		wantKey(f, "ams1", "data?raw&dc=fra", "old")
 		for _, at := range []string{"new", "ams1"} {
-			if list := f.must(at, "GET /v1/machines", ""); strings.Contains(list, "late") {
-				f.t.Errorf("%s lists a former server: %s", at, list)
+			if list := f.Insist(at, "GET /v1/machines", ""); strings.Contains(list, "late") {
+				f.T.Errorf("%s lists a former server: %s", at, list)
 			}
 		}
-		f.eventually("late1 knows of its revocation", func() error {
-			if status, err := f.request("late1", "", "GET /v1/agent/enrolment", ""); !strings.Contains(status, "is revoked") {
+		f.Retry("late1 knows of its revocation", func() error {
+			if status, err := f.Request("late1", "", "GET /v1/agent/enrolment", ""); !strings.Contains(status, "is revoked") {
 				return fmt.Errorf("its status is %s: %w", status, err)
 			}
 			return nil
 		})
-		f.enrol("new2", trust.Server, "fra")
-		f.wantNode("ams1", "new2", "fra")
+		f.Enrol("new2", trust.Server, "fra")
+		f.WantNode("ams1", "new2", "fra")
 	})
 }
 
 // TestRebuildJoinsLaterDatacenter names a datacenter with -join that the snapshot does not know.
 func TestRebuildJoinsLaterDatacenter(t *testing.T) {
-	withFleet(t, func(f *fleet) {
-		snapshot := f.oldAndLive()
-		f.enrol("ams1", trust.NewDatacenter, "ams")
-		mustSucceed(f.t, f.kill(f.nodes["fra1"]))
-		f.rebuild(rebuilding{key: "new", snapshot: snapshot, join: "ams1"})
-		f.wantKey("ams1", "data?raw&dc=fra", "old")
-		f.wantWeb("new", "ams1", "ams")
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		snapshot := oldAndLive(f)
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		harness.Must(f.T, f.Kill(f.Nodes["fra1"]))
+		rebuild(f, rebuilding{key: "new", snapshot: snapshot, join: "ams1"})
+		wantKey(f, "ams1", "data?raw&dc=fra", "old")
+		f.WantWeb("new", "ams1", "ams")
 	})
 }
 
@@ -178,34 +180,34 @@ func TestRebuildJoinsLaterDatacenter(t *testing.T) {
 func TestRehearsalBesideLiveSite(t *testing.T) {
 	for _, witness := range []string{"c", "ams1"} {
 		t.Run("first meets "+witness, func(t *testing.T) {
-			withFleet(t, func(f *fleet) {
+			lab.WithFleet(t, func(f *lab.Fleet) {
 				const spare = "10.7.0.1"
-				f.enrol("c", trust.Client, "fra")
-				f.enrol("ams1", trust.NewDatacenter, "ams")
-				snapshot := f.oldAndLive()
-				for _, n := range f.nodes {
-					f.net.Cut(spare, n.ip)
+				f.Enrol("c", trust.Client, "fra")
+				f.Enrol("ams1", trust.NewDatacenter, "ams")
+				snapshot := oldAndLive(f)
+				for _, n := range f.Nodes {
+					f.Net.Cut(spare, n.IP)
 				}
-				f.rebuild(rebuilding{key: "spare", ip: spare, snapshot: snapshot, join: "ams1"})
-				f.wantKey("spare", "data?raw", "old")
-				n := f.add(spec{key: "trial"}) // a machine of the rehearsal is no witness
-				e, err := f.apply(n.ip, n.key, f.invite("spare", rpc.InviteRequest{}))
-				mustSucceed(f.t, err)
-				f.install(n, e)
-				f.wantKey("trial", "data?raw", "old")
-				f.wantRebuild("spare", trust.Pending)
+				rebuild(f, rebuilding{key: "spare", ip: spare, snapshot: snapshot, join: "ams1"})
+				wantKey(f, "spare", "data?raw", "old")
+				n := f.Add(lab.Spec{Key: "trial"}) // a machine of the rehearsal is no witness
+				e, err := f.Apply(n.IP, n.Key, f.Invite("spare", rpc.InviteRequest{}))
+				harness.Must(f.T, err)
+				f.Install(n, e)
+				wantKey(f, "trial", "data?raw", "old")
+				wantRebuild(f, "spare", trust.Pending)
 
-				f.net.Heal(spare, f.nodes[witness].ip)
-				f.wantRebuild("spare", trust.Void)
-				f.wantStatusAs("spare", f.root, "", situation.Down, "no machine follows this rebuild")
-				for _, n := range f.nodes {
-					f.net.Heal(spare, n.ip)
+				f.Net.Heal(spare, f.Nodes[witness].IP)
+				wantRebuild(f, "spare", trust.Void)
+				wantStatusAs(f, "spare", f.Root, "", situation.Down, "no machine follows this rebuild")
+				for _, n := range f.Nodes {
+					f.Net.Heal(spare, n.IP)
 				}
-				mustSucceed(f.t, f.kill(f.nodes["fra1"]))
-				f.wait(2 * time.Minute)
-				mustSucceed(f.t, f.start(f.nodes["fra1"]))
-				f.wantKey("c", "data?raw", "live")
-				f.wantKey("ams1", "data?raw&dc=fra", "live")
+				harness.Must(f.T, f.Kill(f.Nodes["fra1"]))
+				time.Sleep(2 * time.Minute)
+				harness.Must(f.T, f.Start(f.Nodes["fra1"]))
+				wantKey(f, "c", "data?raw", "live")
+				wantKey(f, "ams1", "data?raw&dc=fra", "live")
 			})
 		})
 	}
@@ -214,116 +216,116 @@ func TestRehearsalBesideLiveSite(t *testing.T) {
 // TestRehearsalMeetsLostClient rehearses with a snapshot whose servers have all been replaced. A client agent that was off meanwhile
 // reaches no live server, and is the first to answer.
 func TestRehearsalMeetsLostClient(t *testing.T) {
-	withFleet(t, func(f *fleet) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
 		const spare = "10.7.0.1"
-		f.enrol("c", trust.Client, "fra")
-		f.enrol("lost", trust.Client, "fra")
-		snapshot := f.oldAndLive()
-		mustSucceed(f.t, f.stop(f.nodes["lost"]))
-		f.enrol("fra2", trust.Server, "fra")
-		f.wait(30 * time.Second) // until it is a voter
-		f.must("fra2", "PUT /v1/enrolment/revoke", `{"Node": "fra1"}`)
-		mustSucceed(f.t, f.kill(f.nodes["fra1"]))
-		f.wait(2 * time.Minute) // until the gossip key is another one
-		f.net.Cut(spare, f.nodes["c"].ip)
-		mustSucceed(f.t, f.start(f.nodes["lost"]))
-		f.rebuild(rebuilding{key: "spare", ip: spare, snapshot: snapshot})
-		f.wait(8 * time.Second)
-		f.net.Heal(spare, f.nodes["c"].ip)
-		f.wantRebuild("spare", trust.Void)
-		f.wantKey("c", "data?raw", "live")
+		f.Enrol("c", trust.Client, "fra")
+		f.Enrol("lost", trust.Client, "fra")
+		snapshot := oldAndLive(f)
+		harness.Must(f.T, f.Stop(f.Nodes["lost"]))
+		f.Enrol("fra2", trust.Server, "fra")
+		time.Sleep(30 * time.Second) // until it is a voter
+		f.Insist("fra2", "PUT /v1/enrolment/revoke", `{"Node": "fra1"}`)
+		harness.Must(f.T, f.Kill(f.Nodes["fra1"]))
+		time.Sleep(2 * time.Minute) // until the gossip key is another one
+		f.Net.Cut(spare, f.Nodes["c"].IP)
+		harness.Must(f.T, f.Start(f.Nodes["lost"]))
+		rebuild(f, rebuilding{key: "spare", ip: spare, snapshot: snapshot})
+		time.Sleep(8 * time.Second)
+		f.Net.Heal(spare, f.Nodes["c"].IP)
+		wantRebuild(f, "spare", trust.Void)
+		wantKey(f, "c", "data?raw", "live")
 	})
 }
 
 // TestRebuildAfterTheft replaces the root right after a forced rebuild at a new address, while the stolen server runs.
 func TestRebuildAfterTheft(t *testing.T) {
-	withFleet(t, func(f *fleet) {
-		f.enrol("c", trust.Client, "fra")
-		f.enrolBranch("shop1", "shop", f.nodes["fra1"].ip, func(*trust.Identity) {})
-		snapshot := f.oldAndLive()
-		mustSucceed(f.t, f.stop(f.nodes["c"]))
-		f.rebuild(rebuilding{key: "new", snapshot: snapshot, force: true})
-		f.must("new", "PUT /v1/enrolment/replace-root", "")
-		f.wait(time.Minute)
-		mustSucceed(f.t, f.start(f.nodes["c"]))
-		f.wantKey("c", "data?raw", "old")
-		f.wantWeb("new", "c", "fra")
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("c", trust.Client, "fra")
+		enrolBranch(f, "shop1", "shop", f.Nodes["fra1"].IP, func(*trust.Identity) {})
+		snapshot := oldAndLive(f)
+		harness.Must(f.T, f.Stop(f.Nodes["c"]))
+		rebuild(f, rebuilding{key: "new", snapshot: snapshot, force: true})
+		f.Insist("new", "PUT /v1/enrolment/replace-root", "")
+		time.Sleep(time.Minute)
+		harness.Must(f.T, f.Start(f.Nodes["c"]))
+		wantKey(f, "c", "data?raw", "old")
+		f.WantWeb("new", "c", "fra")
 
-		f.wantReply("shop1", "PUT /v1/agent/join/"+f.nodes["new"].ip+"?wan=1")
-		f.wantNode("shop1", "new", "fra")
-		f.wantWeb("new", "shop1", "shop")
+		wantReply(f, "shop1", "PUT /v1/agent/join/"+f.Nodes["new"].IP+"?wan=1")
+		f.WantNode("shop1", "new", "fra")
+		f.WantWeb("new", "shop1", "shop")
 	})
 }
 
 // TestRehearsalOfBranch restores a branch where only its hub reaches the real server.
 func TestRehearsalOfBranch(t *testing.T) {
-	withFleet(t, func(f *fleet) {
-		f.enrolBranch("shop1", "shop", f.nodes["fra1"].ip, func(*trust.Identity) {})
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		enrolBranch(f, "shop1", "shop", f.Nodes["fra1"].IP, func(*trust.Identity) {})
 		const token = "11111111-2222-4333-8444-555555555555"
-		local := f.must("fra1", "PUT /v1/acl/token?dc=shop", `{"Local": true, "Policies": [{"Name": "global-management"}]}`)
+		local := f.Insist("fra1", "PUT /v1/acl/token?dc=shop", `{"Local": true, "Policies": [{"Name": "global-management"}]}`)
 		_, secret, _ := strings.Cut(local, `"SecretID":"`)
-		f.must("fra1", "PUT /v1/kv/data?dc=shop", "old")
-		snapshot, err := f.request("shop1", secret[:len(token)], "GET /v1/snapshot", "")
-		mustSucceed(f.t, err)
-		f.must("fra1", "PUT /v1/kv/data?dc=shop", "live")
-		f.net.Cut("10.7.0.1", f.nodes["shop1"].ip)
-		f.rebuild(rebuilding{key: "spare", ip: "10.7.0.1", snapshot: snapshot, join: "fra1"})
-		f.wantRebuild("spare", trust.Void)
-		f.wait(time.Minute)
-		f.wantKey("fra1", "data?raw&dc=shop", "live")
+		f.Insist("fra1", "PUT /v1/kv/data?dc=shop", "old")
+		snapshot, err := f.Request("shop1", secret[:len(token)], "GET /v1/snapshot", "")
+		harness.Must(f.T, err)
+		f.Insist("fra1", "PUT /v1/kv/data?dc=shop", "live")
+		f.Net.Cut("10.7.0.1", f.Nodes["shop1"].IP)
+		rebuild(f, rebuilding{key: "spare", ip: "10.7.0.1", snapshot: snapshot, join: "fra1"})
+		wantRebuild(f, "spare", trust.Void)
+		time.Sleep(time.Minute)
+		wantKey(f, "fra1", "data?raw&dc=shop", "live")
 
-		mustSucceed(f.t, f.kill(f.nodes["shop1"]), f.kill(f.nodes["spare"]))
-		f.rebuild(rebuilding{key: "shop2", snapshot: snapshot, join: "fra1"})
-		f.wantKey("fra1", "data?raw&dc=shop", "old")
+		harness.Must(f.T, f.Kill(f.Nodes["shop1"]), f.Kill(f.Nodes["spare"]))
+		rebuild(f, rebuilding{key: "shop2", snapshot: snapshot, join: "fra1"})
+		wantKey(f, "fra1", "data?raw&dc=shop", "old")
 	})
 }
 
 // TestForcedRebuild rebuilds a site at a new address while a thief keeps its server running. A second rebuild, from a snapshot
 // of the former server, then takes the site back.
 func TestForcedRebuild(t *testing.T) {
-	withFleet(t, func(f *fleet) {
-		f.enrol("c", trust.Client, "fra")
-		f.enrol("ams1", trust.NewDatacenter, "ams")
-		snapshot := f.oldAndLive()
-		f.replaceGossipKey("c")
-		f.enrol("later", trust.Client, "fra")
-		f.rebuild(rebuilding{key: "new", snapshot: snapshot, join: "ams1", force: true})
-		f.wait(10 * time.Second)
-		if got, err := f.request("ams1", f.root, "GET /v1/kv/data?raw&dc=fra", ""); got != "old" {
-			f.t.Errorf("10 s after the rebuild, ams reads %q from fra, want the snapshot's value: %v", got, err)
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("c", trust.Client, "fra")
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		snapshot := oldAndLive(f)
+		replaceGossipKey(f, "c")
+		f.Enrol("later", trust.Client, "fra")
+		rebuild(f, rebuilding{key: "new", snapshot: snapshot, join: "ams1", force: true})
+		time.Sleep(10 * time.Second)
+		if got, err := f.Request("ams1", f.Root, "GET /v1/kv/data?raw&dc=fra", ""); got != "old" {
+			f.T.Errorf("10 s after the rebuild, ams reads %q from fra, want the snapshot's value: %v", got, err)
 		}
 		for at, path := range map[string]string{"c": "data?raw", "later": "data?raw", "ams1": "data?raw&dc=fra"} {
-			f.wantKey(at, path, "old")
+			wantKey(f, at, path, "old")
 		}
-		f.wantWeb("ams1", "later", "fra")
+		f.WantWeb("ams1", "later", "fra")
 
-		f.rebuild(rebuilding{key: "repair", snapshot: f.snapshot("fra1"), join: "ams1", force: true})
+		rebuild(f, rebuilding{key: "repair", snapshot: saveSnapshot(f, "fra1"), join: "ams1", force: true})
 		for at, path := range map[string]string{"c": "data?raw", "later": "data?raw", "ams1": "data?raw&dc=fra"} {
-			f.wantKey(at, path, "live")
+			wantKey(f, at, path, "live")
 		}
 	})
 }
 
 // TestRebuildAfterLaterChanges checks what becomes of the invitations and the names that have changed since the snapshot.
 func TestRebuildAfterLaterChanges(t *testing.T) {
-	withFleet(t, func(f *fleet) {
-		f.enrol("web", trust.Client, "fra")
-		code := f.invite("fra1", rpc.InviteRequest{Uses: 50, TTL: 720 * time.Hour})
-		snapshot, stolen := f.snapshot("fra1"), f.identity("web")
-		mustSucceed(f.t, f.kill(f.nodes["web"]))
-		f.must("fra1", "PUT /v1/enrolment/revoke", `{"Node": "web"}`)
-		n := f.add(spec{key: "web-again", name: "web"})
-		e, err := f.apply(n.ip, "web", f.invite("fra1", rpc.InviteRequest{Services: []string{"web"}}))
-		mustSucceed(f.t, err)
-		f.install(n, e)
-		f.wantWeb("fra1", "web-again", "fra")
-		mustSucceed(f.t, f.kill(f.nodes["fra1"]))
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("web", trust.Client, "fra")
+		code := f.Invite("fra1", rpc.InviteRequest{Uses: 50, TTL: 720 * time.Hour})
+		snapshot, stolen := saveSnapshot(f, "fra1"), f.Identity("web")
+		harness.Must(f.T, f.Kill(f.Nodes["web"]))
+		f.Insist("fra1", "PUT /v1/enrolment/revoke", `{"Node": "web"}`)
+		n := f.Add(lab.Spec{Key: "web-again", Name: "web"})
+		e, err := f.Apply(n.IP, "web", f.Invite("fra1", rpc.InviteRequest{Services: []string{"web"}}))
+		harness.Must(f.T, err)
+		f.Install(n, e)
+		f.WantWeb("fra1", "web-again", "fra")
+		harness.Must(f.T, f.Kill(f.Nodes["fra1"]))
 
-		f.rebuild(rebuilding{key: "new", ip: f.nodes["fra1"].ip, snapshot: snapshot})
-		f.wantWeb("new", "web-again", "fra")
-		_, err = f.request("new", stolen.Secrets().Agent, "GET /v1/catalog/nodes", "")
-		f.wantRefusal(err, "ACL not found")
-		_, err = f.apply("10.9.9.9", "stranger", code)
-		f.wantRefusal(err, "was cancelled")
+		rebuild(f, rebuilding{key: "new", ip: f.Nodes["fra1"].IP, snapshot: snapshot})
+		f.WantWeb("new", "web-again", "fra")
+		_, err = f.Request("new", stolen.Secrets().Agent, "GET /v1/catalog/nodes", "")
+		f.WantRefusal(err, "ACL not found")
+		_, err = f.Apply("10.9.9.9", "stranger", code)
+		f.WantRefusal(err, "was cancelled")
 	})
 }

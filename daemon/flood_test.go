@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/miekg/dns"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // unknownNames are forms of names that do not exist. The agent resolves each in a
@@ -79,12 +81,12 @@ func TestNameFlood(t *testing.T) {
 	bin := harness.Binary(t)
 	for name, exempt := range map[string]string{"exempt": "127.0.0.0/8", "limited": "192.0.2.0/24"} {
 		t.Run(name, func(t *testing.T) {
-			p := spawn(t, bin, harness.Loopback(t), t.TempDir(), fmt.Sprintf(`-hcl=log_level = "WARN" dns_config { limit_exempt = [%q] }`, exempt))
+			p := lab.Spawn(t, bin, harness.Loopback(t), t.TempDir(), fmt.Sprintf(`-hcl=log_level = "WARN" dns_config { limit_exempt = [%q] }`, exempt))
 			harness.Await(t, "a leader", func() bool {
-				_, err := p.register("web")
+				_, err := p.Register("web")
 				return err == nil
 			})
-			at := p.addr + ":8600"
+			at := p.Addr + ":8600"
 			known := func() bool {
 				m := new(dns.Msg)
 				m.SetQuestion("web.service.consul.", dns.TypeSRV)
@@ -114,9 +116,9 @@ func TestNameFlood(t *testing.T) {
 				return out.Load(), no.Load(), answered, missed
 			}
 			flood(length / 3) // fills queues and buffers, which do not grow with the length of a flood
-			before := rss(t, p.Cmd.Process.Pid)
+			before := lab.RSS(t, p.Cmd.Process.Pid)
 			sent, refused, answered, missed := flood(length)
-			after := rss(t, p.Cmd.Process.Pid)
+			after := lab.RSS(t, p.Cmd.Process.Pid)
 			t.Logf("%.0f names a second, %d of %d refused; %d known names answered; RSS %d MB, then %d MB",
 				float64(sent)/length.Seconds(), refused, sent, answered, before>>10, after>>10)
 			if missed > 0 || answered == 0 {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"consul.internal/test/lab"
 )
 
 type jsonObject = map[string]any
@@ -48,7 +50,7 @@ const oldIP, oldIP2 = "10.9.0.1", "10.9.0.2"
 
 // newOldConsul starts a mock at two addresses, with the recorded service "web": 10.0.0.1 is passing,
 // 10.0.0.2 warning and 10.0.0.3 critical.
-func newOldConsul(c *cluster) *oldConsul {
+func newOldConsul(c *lab.Cluster) *oldConsul {
 	o := &oldConsul{nodes: map[string]*oldNode{}, index: 1000, answers: map[string]*oldAnswer{}, changed: make(chan struct{}), requests: map[string]int{}}
 	var script struct {
 		Steps []struct {
@@ -59,32 +61,25 @@ func newOldConsul(c *cluster) *oldConsul {
 		}
 	}
 	text, err := os.ReadFile("../test/conformance/testdata/http/health-service.json")
-	c.must(err)
-	c.must(json.Unmarshal(bytes.ReplaceAll(text, []byte(`"<index>"`), []byte("7")), &script))
+	c.Must(err)
+	c.Must(json.Unmarshal(bytes.ReplaceAll(text, []byte(`"<index>"`), []byte("7")), &script))
 	var recorded []json.RawMessage
-	c.must(json.Unmarshal(script.Steps[3].Expect.Body.JSON, &recorded))
-	c.must(json.Unmarshal(recorded[0], &o.shape))
+	c.Must(json.Unmarshal(script.Steps[3].Expect.Body.JSON, &recorded))
+	c.Must(json.Unmarshal(recorded[0], &o.shape))
 	for _, step := range script.Steps[:3] {
 		var r oldRequest
-		c.must(json.Unmarshal([]byte(step.Body), &r))
+		c.Must(json.Unmarshal([]byte(step.Body), &r))
 		o.register(r)
 	}
 	o.place("old-server", oldIP, "consul", "passing")
 	srv := &http.Server{Handler: o}
 	for _, ip := range []string{oldIP, oldIP2} {
-		l, err := c.net.Host(ip).Listen(c.t.Context(), ip+":8500")
-		c.must(err)
+		l, err := c.Net.Host(ip).Listen(c.T.Context(), ip+":8500")
+		c.Must(err)
 		go srv.Serve(l)
 	}
-	c.t.Cleanup(func() { _ = srv.Close() })
+	c.T.Cleanup(func() { _ = srv.Close() })
 	return o
-}
-
-func (c *cluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 }
 
 // oldRequest has the fields of a registration or deregistration that all versions accept.

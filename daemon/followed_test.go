@@ -11,19 +11,18 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"consul.internal/agent"
-	"consul.internal/configs"
-	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
-	"github.com/miekg/dns"
+	"consul.internal/test/lab"
 )
 
 var followFor = flag.Duration("follow.for", 4*time.Minute, "fake time of TestFollowedUnderFaults")
@@ -32,10 +31,10 @@ const recordedWeb = "10.0.0.1 10.0.0.2"
 
 // beside is the cluster dc1 with a client agent, which follows a mock of Consul.
 type beside struct {
-	*cluster
+	*lab.Cluster
 	old    *oldConsul
 	dc     string // of the mock
-	client *labNode
+	client *lab.Node
 }
 
 func followBlock(dc, more string) string {
@@ -43,16 +42,16 @@ func followBlock(dc, more string) string {
 }
 
 func newBeside(t *testing.T, dc string, servers int, flags ...string) *beside {
-	b := &beside{cluster: newCluster(t), dc: dc}
-	b.old = newOldConsul(b.cluster)
+	b := &beside{Cluster: lab.NewCluster(t), dc: dc}
+	b.old = newOldConsul(b.Cluster)
 	for i := range servers {
-		b.must(b.start(b.add(spec{
-			key: fmt.Sprint("s", i), ip: fmt.Sprint("10.2.0.", i+1), server: true, expect: servers, join: []string{"s0"},
-			flags: append(slices.Clone(flags), followBlock(dc, `token = "first", publish = true`)),
+		b.Must(b.Start(b.Add(lab.Spec{
+			Key: fmt.Sprint("s", i), IP: fmt.Sprint("10.2.0.", i+1), Server: true, Expect: servers, Join: []string{"s0"},
+			Flags: append(slices.Clone(flags), followBlock(dc, `token = "first", publish = true`)),
 		})))
 	}
-	b.client = b.add(spec{key: "c", ip: "10.2.0.9", join: []string{"s0"}, flags: flags})
-	b.must(b.start(b.client))
+	b.client = b.Add(lab.Spec{Key: "c", IP: "10.2.0.9", Join: []string{"s0"}, Flags: flags})
+	b.Must(b.Start(b.client))
 	b.want(time.Minute, "web.service."+dc, recordedWeb)
 	return b
 }
@@ -60,25 +59,17 @@ func newBeside(t *testing.T, dc string, servers int, flags ...string) *beside {
 // bothNames runs a test for a source with the own name and with another one.
 func bothNames(t *testing.T, test func(t *testing.T, dc string)) {
 	for _, dc := range []string{"dc1", "old"} {
-		t.Run(dc, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, dc) }) })
+		t.Run(dc, func(t *testing.T) { lab.Bubble(t, func(t *testing.T) { test(t, dc) }) })
 	}
 }
 
-// ask returns the sorted addresses of a name, followed by "stale" or "failed".
-func (n *labNode) ask(name string) string {
-	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
-	defer cancel()
-	z := authdns.New(authdns.Options{Settings: authdns.Settings{Domain: "consul.", Datacenter: "dc1"},
-		Execute: n.d.Execute, Datacenters: n.d.Datacenters}, n.d.Names(), func(int, func(i, j int)) {})
-	r := z.Answer(ctx, z.Parse(name+".consul."), dns.TypeA)
-	var out []string
-	for _, rr := range r.Answer {
-		out = append(out, rr.(*dns.A).A.String())
-	}
-	slices.Sort(out)
+// addressesOf returns the sorted addresses of a name, followed by "stale" or "failed".
+func addressesOf(n *lab.Node, name string) string {
+	r := n.Dig(name+".consul.", dns.TypeA)
+	out := lab.Addresses(r)
 	if r.Rcode == dns.RcodeServerFailure {
 		out = append(out, "failed")
-	} else if r.Stale {
+	} else if lab.IsStale(r) {
 		out = append(out, "stale")
 	}
 	return strings.Join(slices.Compact(out), " ")
@@ -86,57 +77,57 @@ func (n *labNode) ask(name string) string {
 
 // want waits until all agents give an answer.
 func (b *beside) want(within time.Duration, name, want string) {
-	b.t.Helper()
+	b.T.Helper()
 	var got string
-	if !b.await(within, func() bool {
-		return !slices.ContainsFunc(b.running(false), func(n *labNode) bool { got = n.key + ": " + n.ask(name); return got != n.key+": "+want })
+	if !b.Await(within, func() bool {
+		return !slices.ContainsFunc(b.Running(false), func(n *lab.Node) bool { got = n.Key + ": " + addressesOf(n, name); return got != n.Key+": "+want })
 	}) {
-		b.t.Fatalf("%s at %s, want %q; %s", name, got, want, b.status())
+		b.T.Fatalf("%s at %s, want %q; %s", name, got, want, b.status())
 	}
 }
 
 func (b *beside) wantThere(within time.Duration, service, want string) {
-	b.t.Helper()
-	if !b.await(within, func() bool { return b.old.dig(service) == want }) {
-		b.t.Fatalf("the old cluster has %q for %s, want %q; %s", b.old.dig(service), service, want, b.status())
+	b.T.Helper()
+	if !b.Await(within, func() bool { return b.old.dig(service) == want }) {
+		b.T.Fatalf("the old cluster has %q for %s, want %q; %s", b.old.dig(service), service, want, b.status())
 	}
 }
 
 func (b *beside) status() string {
-	return fmt.Sprint(rpc.Call(b.t.Context(), b.client.d.Caller(), rpc.FederationStatus, &rpc.FederationStatusRequest{}))
+	return fmt.Sprint(rpc.Call(b.T.Context(), b.client.Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{}))
 }
 
 func (b *beside) wantProblem(text string) {
-	b.t.Helper()
-	if !b.await(15*time.Second, func() bool { return strings.Contains(b.status(), text) }) {
-		b.t.Fatalf("the status lacks %q: %s", text, b.status())
+	b.T.Helper()
+	if !b.Await(15*time.Second, func() bool { return strings.Contains(b.status(), text) }) {
+		b.T.Fatalf("the status lacks %q: %s", text, b.status())
 	}
 }
 
 // reload replaces the servers' federation block.
 func (b *beside) reload(block string) {
-	b.t.Helper()
-	for _, n := range b.running(true) {
-		n.args[len(n.args)-1] = block
-		s, _, err := configs.Load(append([]string{"-node=" + n.name, "-bind=" + n.ip, "-data-dir=" + n.dir}, n.args...), machine(n))
-		b.must(err)
-		b.must(n.d.Reload(s))
+	b.T.Helper()
+	for _, n := range b.Running(true) {
+		n.Args[len(n.Args)-1] = block
+		s, err := n.Load()
+		b.Must(err)
+		b.Must(n.Reload(s))
 	}
 }
 
 func (b *beside) register(service string) {
-	b.t.Helper()
-	b.must(b.client.d.Local().RegisterService(b.t.Context(), &definition.Service{Name: service, Port: 80}, agent.RegisterOptions{}))
+	b.T.Helper()
+	b.Must(b.client.Local.RegisterService(b.T.Context(), &definition.Service{Name: service, Port: 80}, agent.RegisterOptions{}))
 }
 
 // always checks a condition each millisecond until stop is called.
 func (b *beside) always(what string, ok func() bool) (stop func()) {
-	ctx, cancel := context.WithCancel(b.t.Context())
+	ctx, cancel := context.WithCancel(b.T.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
 			if !ok() {
-				b.t.Errorf("after %v: not true: %s", time.Since(b.began), what)
+				b.T.Errorf("after %v: not true: %s", time.Since(b.Began), what)
 				return
 			}
 		}
@@ -146,12 +137,12 @@ func (b *beside) always(what string, ok func() bool) (stop func()) {
 
 // awaitReplication waits until all servers have the leader's log.
 func (b *beside) awaitReplication() {
-	b.t.Helper()
-	if !b.await(2*time.Second, func() bool {
-		leader := b.leader()
-		return leader != nil && !slices.ContainsFunc(b.running(true), func(n *labNode) bool { return n.d.Store().Index() < leader.d.Store().Index() })
+	b.T.Helper()
+	if !b.Await(2*time.Second, func() bool {
+		leader := b.Leader()
+		return leader != nil && !slices.ContainsFunc(b.Running(true), func(n *lab.Node) bool { return n.Store.Index() < leader.Store.Index() })
 	}) {
-		b.t.Fatal("a server does not catch up with the leader")
+		b.T.Fatal("a server does not catch up with the leader")
 	}
 }
 
@@ -173,46 +164,46 @@ func TestFollowedUnderFaults(t *testing.T) {
 					b.old.place(node, fmt.Sprint("10.3.0.", i), "web", []string{"passing", "critical"}[random.IntN(2)])
 				}
 				time.Sleep(3 * time.Second)
-				for _, n := range b.running(false) {
-					switch got := n.ask(name); {
+				for _, n := range b.Running(false) {
+					switch got := addressesOf(n, name); {
 					case got == b.old.dig("web"):
 						right++
 					case mayBeStale && strings.HasPrefix(got, recordedWeb) && strings.HasSuffix(got, " stale"):
 						stale++
 					default:
-						t.Fatalf("after %v %s answers %q, want %q; %s", time.Since(b.began), n.key, got, b.old.dig("web"), b.status())
+						t.Fatalf("after %v %s answers %q, want %q; %s", time.Since(b.Began), n.Key, got, b.old.dig("web"), b.status())
 					}
 				}
 			}
 		}
-		cut := func() { b.net.Isolate(oldIP); b.net.Isolate(oldIP2) }
+		cut := func() { b.Net.Isolate(oldIP); b.Net.Isolate(oldIP2) }
 		faults := []func(){
 			cut,
 			func() { b.old.refuse("/", 500, "No cluster leader") },
 			func() { b.old.refuse("/", 429, "rate limit exceeded") },
-			func() { b.net.Isolate([]string{oldIP, oldIP2}[random.IntN(2)]) },
+			func() { b.Net.Isolate([]string{oldIP, oldIP2}[random.IntN(2)]) },
 			b.old.rewind,
-			func() { b.must(b.kill(b.leader())) },
-			func() { cut(); b.must(b.kill(b.leader())) },
+			func() { b.Must(b.Kill(b.Leader())) },
+			func() { cut(); b.Must(b.Kill(b.Leader())) },
 			func() {
 				b.old.setFault(func(http.ResponseWriter, *http.Request) bool { time.Sleep(4 * time.Second); return false })
 			},
 		}
-		for round := 0; time.Since(b.began) < *followFor || round < len(faults); round++ {
+		for round := 0; time.Since(b.Began) < *followFor || round < len(faults); round++ {
 			changes(4, false)
 			faults[round%len(faults)]()
 			changes(2+random.IntN(4), true)
-			b.net.HealAll()
+			b.Net.HealAll()
 			b.old.setFault(nil)
-			for _, n := range b.nodes {
-				if n.d == nil {
-					b.must(b.start(n))
+			for _, n := range b.Nodes {
+				if n.Agent == nil {
+					b.Must(b.Start(n))
 				}
 			}
 			b.want(20*time.Second, name, b.old.dig("web"))
 			b.awaitReplication()
 		}
-		t.Logf("%v: %d right answers, %d stale", time.Since(b.began).Round(time.Second), right, stale)
+		t.Logf("%v: %d right answers, %d stale", time.Since(b.Began).Round(time.Second), right, stale)
 		if stale == 0 {
 			t.Error("no fault had an effect")
 		}
@@ -226,8 +217,8 @@ func TestFollowedServiceMoves(t *testing.T) {
 		b.old.place("c", "10.3.0.1", "db", "passing") // the node has this name on both sides
 		b.want(time.Minute, "db.service.any", "10.3.0.1")
 		stop := b.always("both sides find db", func() bool {
-			return b.old.dig("db") != "" && !slices.ContainsFunc(b.running(false), func(n *labNode) bool {
-				return !strings.HasPrefix(n.ask("db.service.any"), "10.")
+			return b.old.dig("db") != "" && !slices.ContainsFunc(b.Running(false), func(n *lab.Node) bool {
+				return !strings.HasPrefix(addressesOf(n, "db.service.any"), "10.")
 			})
 		})
 		defer stop()
@@ -240,15 +231,15 @@ func TestFollowedServiceMoves(t *testing.T) {
 		b.want(0, "c-new-dc1.node."+dc, "") // not read back
 		b.old.place("c", "10.3.0.1", "db", "passing")
 		b.want(2*time.Second, "db.service.all", both)
-		b.must(b.client.d.Local().DeregisterService(t.Context(), "db"))
+		b.Must(b.client.Local.DeregisterService(t.Context(), "db"))
 		b.wantThere(time.Second, "db", "10.3.0.1")
 		stop()
 
 		b.register("db")
 		b.wantThere(time.Second, "db", both)
 		b.old.refuse("register", 503, "") // the leader dies before it has removed the entry
-		b.must(b.client.d.Local().DeregisterService(t.Context(), "db"))
-		b.must(b.kill(b.leader()))
+		b.Must(b.client.Local.DeregisterService(t.Context(), "db"))
+		b.Must(b.Kill(b.Leader()))
 		b.old.setFault(nil)
 		b.wantThere(10*time.Second, "db", "10.3.0.1")
 
@@ -257,9 +248,9 @@ func TestFollowedServiceMoves(t *testing.T) {
 		b.old.deregister(oldRequest{Node: "c-new-dc1"})
 		b.wantThere(61*time.Second, "db", both)
 		b.wantThere(0, "consul", oldIP)
-		b.must(b.kill(b.client))
+		b.Must(b.Kill(b.client))
 		b.wantThere(time.Minute, "db", "10.3.0.1")
-		b.must(b.start(b.client))
+		b.Must(b.Start(b.client))
 		b.wantThere(time.Minute, "db", both)
 		b.reload(followBlock(dc, "publish = false"))
 		b.wantThere(5*time.Second, "db", "10.3.0.1")
@@ -272,15 +263,15 @@ func TestFollowedServiceMoves(t *testing.T) {
 // has none: operators then remove the block.
 func TestFollowedUnpublish(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		b := newBeside(t, "dc1", 1)
 		b.register("db")
 		b.wantThere(15*time.Second, "db", "10.2.0.9")
 		want := func(published int, unknown bool) {
 			t.Helper()
 			time.Sleep(15 * time.Second)
-			out, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.FederationStatus, &rpc.FederationStatusRequest{})
-			b.must(err)
+			out, err := rpc.Call(t.Context(), b.client.Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{})
+			b.Must(err)
 			if s := out.Followed[0]; s.Published != published || s.PublishedUnknown != unknown {
 				t.Errorf("%+v, want %d published, unknown %t", s, published, unknown)
 			}
@@ -300,20 +291,20 @@ func TestFollowedUnpublish(t *testing.T) {
 // TestFollowedMachineJoins starts an agent under the name of a followed node.
 func TestFollowedMachineJoins(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		b := newBeside(t, "dc1", 1)
 		b.old.place("m", "10.3.0.1", "db", "passing")
 		b.want(2*time.Second, "db.service", "10.3.0.1")
-		stop := b.always("db is found", func() bool { return b.client.ask("db.service") == "10.3.0.1" })
+		stop := b.always("db is found", func() bool { return addressesOf(b.client, "db.service") == "10.3.0.1" })
 		defer stop()
-		b.must(b.start(b.add(spec{key: "m", ip: "10.3.0.1", join: []string{"s0"}})))
+		b.Must(b.Start(b.Add(lab.Spec{Key: "m", IP: "10.3.0.1", Join: []string{"s0"}})))
 		b.want(15*time.Second, "m-old.node", "10.3.0.1")
 		time.Sleep(time.Second)
 		stop()
-		if _, n, services := b.leader().d.Store().State().NodeServices(nil, "m"); n.ID == "" || n.Meta[catalog.MetaFollowed] != "" || len(services) > 0 {
+		if _, n, services := b.Leader().Store.State().NodeServices(nil, "m"); n.ID == "" || n.Meta[catalog.MetaFollowed] != "" || len(services) > 0 {
 			t.Errorf("the agent's node is %v with %v", n, services)
 		}
-		b.must(b.leave(b.nodes["m"]))
+		b.Must(b.Leave(b.Nodes["m"]))
 		b.want(15*time.Second, "m-old.node", "")
 		b.want(0, "db.service", "10.3.0.1")
 		b.want(0, "consul.service", "10.2.0.1")
@@ -327,10 +318,10 @@ func TestFollowedReads(t *testing.T) {
 		b := newBeside(t, dc, 1,
 			fmt.Sprintf(`-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = %q, agent = %[1]q, dns = %[1]q } }`, root))
 		health := func(token string, after uint64) *rpc.InstancesReply {
-			out, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.HealthService, &rpc.ServiceRequest{
+			out, err := rpc.Call(t.Context(), b.client.Caller, rpc.HealthService, &rpc.ServiceRequest{
 				ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: token}, MinIndex: after}, Service: "web",
 			})
-			b.must(err)
+			b.Must(err)
 			return out
 		}
 		first := health(root, 0)
@@ -338,21 +329,21 @@ func TestFollowedReads(t *testing.T) {
 		if next := health(root, first.Index); len(first.Instances) != 3 || len(next.Instances) != 2 || next.NotModified || len(health("", 0).Instances) > 0 {
 			t.Errorf("first %v, then %v, without a token %v", first, next, health("", 0))
 		}
-		stranger := b.add(spec{key: "stranger", join: []string{"s0"}, flags: []string{"-hcl=acl { enabled = true }"}})
-		b.must(b.start(stranger))
-		if !b.await(time.Minute, func() bool { return stranger.ask("web.service."+dc) == "" }) {
-			t.Errorf("an agent without a token gets %q", stranger.ask("web.service."+dc))
+		stranger := b.Add(lab.Spec{Key: "stranger", Join: []string{"s0"}, Flags: []string{"-hcl=acl { enabled = true }"}})
+		b.Must(b.Start(stranger))
+		if !b.Await(time.Minute, func() bool { return addressesOf(stranger, "web.service."+dc) == "" }) {
+			t.Errorf("an agent without a token gets %q", addressesOf(stranger, "web.service."+dc))
 		}
-		b.must(b.leave(stranger))
-		if _, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.KeyGet,
+		b.Must(b.Leave(stranger))
+		if _, err := rpc.Call(t.Context(), b.client.Caller, rpc.KeyGet,
 			&rpc.KeyGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: root}},
 				Key: "k"}); errors.Is(err, fault.Invalid) != (dc == "old") {
 			t.Errorf("reading a key: %v", err)
 		}
-		_, err := rpc.Call(t.Context(), b.client.d.Caller(), rpc.QueryApply, &rpc.QueryApplyRequest{
+		_, err := rpc.Call(t.Context(), b.client.Caller, rpc.QueryApply, &rpc.QueryApplyRequest{
 			Target: rpc.Target{Token: root}, Query: &query.Query{Name: "q", Service: query.Service{Service: "web", Failover: query.Failover{NearestN: 1}}},
 		})
-		b.must(err)
+		b.Must(err)
 		b.want(time.Second, "q.query", recordedWeb)
 		b.want(time.Second, "n1.node."+dc, "10.0.0.1")
 
@@ -362,9 +353,9 @@ func TestFollowedReads(t *testing.T) {
 		b.want(1200*time.Millisecond, "web.service."+dc, recordedWeb+" stale")
 		b.want(0, "n1.node."+dc, "10.0.0.1 stale")
 		b.want(time.Second, "q.query", recordedWeb+" stale")
-		for _, n := range b.running(false) { // names outlive a restart without the source
-			b.must(b.stop(n))
-			b.must(b.start(n))
+		for _, n := range b.Running(false) { // names outlive a restart without the source
+			b.Must(b.Stop(n))
+			b.Must(b.Start(n))
 		}
 		time.Sleep(30 * time.Second)
 		b.want(time.Second, "web.service."+dc, recordedWeb+" stale")
@@ -441,7 +432,7 @@ func TestFollowedBadInput(t *testing.T) {
 			time.Sleep(time.Minute)
 			b.old.locked(func() {
 				if b.old.requests[db] > 25 {
-					b.t.Errorf("%d requests", b.old.requests[db])
+					b.T.Errorf("%d requests", b.old.requests[db])
 				}
 			})
 		},
@@ -470,18 +461,18 @@ func TestFollowedBadInput(t *testing.T) {
 				}
 			}
 			b.old.locked(func() { clear(b.old.requests) })
-			before := b.leader().d.Store().State().OverviewIndex(nil)
+			before := b.Leader().Store.State().OverviewIndex(nil)
 			time.Sleep(10 * time.Second)
 			b.old.locked(func() {
 				if pings := b.old.requests["/v1/status/leader"]; b.old.peak > 100 || b.old.peak < 80 ||
-					pings != 10 || before != b.leader().d.Store().State().OverviewIndex(nil) {
-					b.t.Errorf("%d blocking queries, %d pings in 10 s, or a write without a change", b.old.peak, pings)
+					pings != 10 || before != b.Leader().Store.State().OverviewIndex(nil) {
+					b.T.Errorf("%d blocking queries, %d pings in 10 s, or a write without a change", b.old.peak, pings)
 				}
 			})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			lab.Bubble(t, func(t *testing.T) {
 				b := newBeside(t, "dc1", 1)
 				b.old.place("m", "10.3.0.1", "db", "passing")
 				b.want(2*time.Second, "db.service", "10.3.0.1")

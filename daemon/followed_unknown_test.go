@@ -6,15 +6,16 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"consul.internal/test/lab"
 )
 
 // TestFollowedHiddenWithoutHeader hides the catalog as Consul does from the anonymous token: the
 // answers are empty, and no header says why.
 func TestFollowedHiddenWithoutHeader(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		b := newBeside(t, "dc1", 1)
 		b.old.register(oldRequest{Node: "idle", Address: "10.3.0.1"})
 		b.want(2*time.Second, "idle.node", "10.3.0.1")
@@ -50,10 +51,10 @@ func TestFollowedHiddenWithoutHeader(t *testing.T) {
 // left incomplete, and that one failing service does not hold up the others for ever.
 func TestFollowedFirstReadFails(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
 		b := newBeside(t, "old", 1)
 		b.old.place("m", "10.3.0.1", "db", "passing")
-		b.must(b.stop(b.nodes["s0"]))
+		b.Must(b.Stop(b.Nodes["s0"]))
 		time.Sleep(time.Second)
 		var down atomic.Bool
 		b.old.setFault(func(w http.ResponseWriter, r *http.Request) bool {
@@ -64,10 +65,32 @@ func TestFollowedFirstReadFails(t *testing.T) {
 			}
 			return fails
 		})
-		b.must(b.start(b.nodes["s0"]))
+		b.Must(b.Start(b.Nodes["s0"]))
 		time.Sleep(30 * time.Second)
 		b.want(time.Second, "web.service.old", recordedWeb+" stale")
 		b.old.refuse("/v1/health/service/db", http.StatusBadGateway, "")
 		b.want(time.Minute, "web.service.old", recordedWeb)
+	})
+}
+
+// TestUnaskedNamesOfFollowed checks that a server which restarts while a followed Consul is down still has its names.
+func TestUnaskedNamesOfFollowed(t *testing.T) {
+	t.Parallel()
+	lab.Bubble(t, func(t *testing.T) {
+		b := &beside{Cluster: lab.NewCluster(t), dc: "old"}
+		b.old = newOldConsul(b.Cluster)
+		server := b.Add(lab.Spec{Key: "s0", IP: "10.2.0.1", Server: true, Expect: 1, Flags: []string{followBlock("old", `token = "first"`)}})
+		b.Must(b.Start(server))
+		time.Sleep(20 * time.Second)
+		b.Must(b.Kill(server))
+		b.Net.Cut(server.IP, oldIP)
+		b.Net.Cut(server.IP, oldIP2)
+		b.Must(b.Start(server))
+		for range 3 {
+			if got := addressesOf(server, "web.service.old"); got != recordedWeb+" stale" {
+				t.Errorf("got %q", got)
+			}
+			time.Sleep(10 * time.Second)
+		}
 	})
 }

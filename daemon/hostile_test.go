@@ -20,9 +20,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/internal/tlsx"
 	"consul.internal/test/harness"
-	"github.com/hashicorp/consul/api"
+	"consul.internal/test/lab"
 )
 
 var hostileFull = flag.Bool("hostile.full", false, "run TestHostile at its full size and check response times")
@@ -31,7 +33,7 @@ var hostileFull = flag.Bool("hostile.full", false, "run TestHostile at its full 
 // served.
 type loadTest struct {
 	t *testing.T
-	p *proc
+	p *lab.Process
 }
 
 // loadClients opens the connections that load the agent. It runs in its own process,
@@ -71,7 +73,7 @@ func TestMain(m *testing.M) {
 func (s *loadTest) attack(kind, n int) (end func()) {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), os.Args[0])
-	cmd.Env, cmd.Stderr = append(os.Environ(), fmt.Sprintf("%s=%d %d %s", attackVariable, kind, n, s.p.addr)), os.Stderr
+	cmd.Env, cmd.Stderr = append(os.Environ(), fmt.Sprintf("%s=%d %d %s", attackVariable, kind, n, s.p.Addr)), os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		s.t.Fatal(err)
@@ -187,7 +189,7 @@ func (s *loadTest) measure(what string, length time.Duration) figures {
 	fresh := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	ask := func(c *http.Client, method, path string) {
 		start := time.Now()
-		req, err := http.NewRequest(method, "http://"+s.p.addr+":8500"+path, strings.NewReader("v"))
+		req, err := http.NewRequest(method, "http://"+s.p.Addr+":8500"+path, strings.NewReader("v"))
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -220,7 +222,7 @@ func (s *loadTest) measure(what string, length time.Duration) figures {
 		if i%5 == 0 {
 			ask(client, "PUT", "/v1/kv/normal")
 		}
-		f.rss = max(f.rss, rss(s.t, s.p.Cmd.Process.Pid))
+		f.rss = max(f.rss, lab.RSS(s.t, s.p.Cmd.Process.Pid))
 		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", s.p.Cmd.Process.Pid))
 		if err != nil {
 			s.t.Fatal(err)
@@ -281,10 +283,10 @@ func attacks() []attack {
 func TestHostile(t *testing.T) {
 	harness.Long(t, "thousands of connections in real time")
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
-	ca, caPEM := authority(t)
-	caFile := write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
-	mint(t, dir, ca, tlsx.Server, "dc1", addr)
-	p := spawn(t, bin, addr, dir,
+	ca, caPEM := lab.Authority(t)
+	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
+	lab.Mint(t, dir, ca, tlsx.Server, "dc1", addr)
+	p := lab.Spawn(t, bin, addr, dir,
 		"-hcl="+fmt.Sprintf(`log_level = "WARN" tls { defaults { ca_file = %q cert_file = %q key_file = %q } } ports { https = 8501 }`,
 			caFile, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")))
 	s := &loadTest{t: t, p: p}
@@ -293,11 +295,11 @@ func TestHostile(t *testing.T) {
 		n, length = 10_000, 20*time.Second
 	}
 	harness.Await(t, "a leader", func() bool {
-		_, err := p.register("web")
+		_, err := p.Register("web")
 		return err == nil
 	})
 	limit := maxFiles(t, p.Cmd.Process.Pid)
-	if _, err := p.client.KV().Put(&api.KVPair{Key: "normal", Value: []byte("v")}, nil); err != nil {
+	if _, err := p.Client.KV().Put(&api.KVPair{Key: "normal", Value: []byte("v")}, nil); err != nil {
 		t.Fatal(err)
 	}
 	s.measure("without load", length)
@@ -323,7 +325,7 @@ func TestHostile(t *testing.T) {
 	} else if lines := strings.Count(string(text), "\n"); lines > 500 {
 		t.Errorf("%d lines of log", lines)
 	}
-	if _, err := p.register("after"); err != nil {
+	if _, err := p.Register("after"); err != nil {
 		t.Errorf("after all attacks: %v", err)
 	}
 }

@@ -3,21 +3,22 @@ package daemon_test
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestKeys calls the official client's methods for keys, and uses keys that need an
 // escaped path.
 func TestKeys(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	kv := n.client.KV()
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	kv := n.Client.KV()
 	if p, meta, err := kv.Get("none", nil); err != nil || p != nil || meta.LastIndex == 0 {
 		t.Errorf("missing: %v %v %v", p, meta, err)
 	}
@@ -31,11 +32,11 @@ func TestKeys(t *testing.T) {
 		}
 	}
 	for path, key := range map[string]string{"%2Flead": "/lead", "a%2F%2Fb": "a//b", "%2e%2e%2Fup": "../up", "p%2Bq+r": "p+q+r"} {
-		status, body := n.request(t, http.MethodPut, "/v1/kv/"+path, []byte("v"))
+		status, body := n.Request(t, http.MethodPut, "/v1/kv/"+path, []byte("v"))
 		if status != 200 || body != "true" {
 			t.Errorf("PUT %s: %d %s", path, status, body)
 		}
-		if status, body := n.request(t, http.MethodGet, "/v1/kv/"+path+"?keys", nil); status != 200 || body != `["`+key+`"]` {
+		if status, body := n.Request(t, http.MethodGet, "/v1/kv/"+path+"?keys", nil); status != 200 || body != `["`+key+`"]` {
 			t.Errorf("GET %s: %d %s", path, status, body)
 		}
 	}
@@ -47,14 +48,14 @@ func TestKeys(t *testing.T) {
 	}, nil); err != nil || !ok || len(resp.Results) != 2 || string(resp.Results[1].Value) != "1" {
 		t.Errorf("transaction: %v %+v %v", ok, resp, err)
 	}
-	if ok, resp, _, err := n.client.Txn().Txn(api.TxnOps{
+	if ok, resp, _, err := n.Client.Txn().Txn(api.TxnOps{
 		{Node: &api.NodeTxnOp{Verb: api.NodeSet, Node: api.Node{Node: "ext", Address: "10.0.0.7"}}},
 		{Service: &api.ServiceTxnOp{Verb: api.ServiceSet, Node: "ext", Service: api.AgentService{Service: "db", ID: "db1", Port: 1}}},
 		{Check: &api.CheckTxnOp{Verb: api.CheckSet, Check: api.HealthCheck{Node: "ext", CheckID: "c", Name: "c", Status: "passing", ServiceID: "db1"}}},
 	}, nil); err != nil || !ok || len(resp.Results) != 3 {
 		t.Errorf("transaction: %v %+v %v", ok, resp, err)
 	}
-	if found, _, err := n.client.Health().Service("db", "", true, nil); err != nil || len(found) != 1 || found[0].Node.Datacenter != "dc1" {
+	if found, _, err := n.Client.Health().Service("db", "", true, nil); err != nil || len(found) != 1 || found[0].Node.Datacenter != "dc1" {
 		t.Errorf("found %+v %v", found, err)
 	}
 	if _, err := kv.DeleteTree("", nil); err != nil {
@@ -65,31 +66,10 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// request sends a request that the official client cannot send.
-func (n *node) request(t *testing.T, method, path string, body []byte) (int, string) {
-	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.addr+":8500"+path, bytes.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp, err := http.DefaultTransport.RoundTrip(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := io.ReadAll(resp.Body)
-	if err := resp.Body.Close(); err != nil {
-		t.Error(err)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, string(text)
-}
-
 // TestKeysBadInput checks the status and text for invalid requests, and that none of
 // them changes a key.
 func TestKeysBadInput(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
 	big, huge := bytes.Repeat([]byte("x"), 512<<10+1), bytes.Repeat([]byte("x"), 10<<20)
 	many := "[" + strings.Repeat(`{"KV":{"Verb":"set","Key":"bad"}},`, 128) + `{"KV":{"Verb":"set","Key":"bad"}}]`
 	for _, tt := range []struct {
@@ -120,7 +100,7 @@ func TestKeysBadInput(t *testing.T) {
 		{"PUT", "/v1/session/create", `{"LockDelay":-5}`, 500, "must not be negative"},
 		{"GET", "/v1/kv/bad", "", 404, ""},
 	} {
-		status, text := n.request(t, tt.method, tt.path, []byte(tt.body))
+		status, text := n.Request(t, tt.method, tt.path, []byte(tt.body))
 		if status != tt.status || !strings.Contains(text, tt.text) {
 			t.Errorf("%s %s %.60s: %d %q, want %d %q", tt.method, tt.path, tt.body, status, text, tt.status, tt.text)
 		}
@@ -129,17 +109,17 @@ func TestKeysBadInput(t *testing.T) {
 
 // TestClientLock uses the official client's lock and semaphore with several holders.
 func TestClientLock(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	first := good(n.client.LockOpts(&api.LockOptions{Key: "lock", SessionTTL: "10s"}))(t)
-	second := good(n.client.LockOpts(&api.LockOptions{Key: "lock", SessionTTL: "10s"}))(t)
-	lost := good(first.Lock(nil))(t)
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	first := harness.Good(n.Client.LockOpts(&api.LockOptions{Key: "lock", SessionTTL: "10s"}))(t)
+	second := harness.Good(n.Client.LockOpts(&api.LockOptions{Key: "lock", SessionTTL: "10s"}))(t)
+	lost := harness.Good(first.Lock(nil))(t)
 	got := make(chan error, 1)
 	go func() {
 		_, err := second.Lock(nil)
 		got <- err
 	}()
 	harness.Await(t, "the second to wait", func() bool {
-		sessions, _, err := n.client.Session().List(nil)
+		sessions, _, err := n.Client.Session().List(nil)
 		return err == nil && len(sessions) == 2
 	})
 	select {
@@ -162,7 +142,7 @@ func TestClientLock(t *testing.T) {
 		t.Fatal(err)
 	}
 	semaphore := func() *api.Semaphore {
-		return good(n.client.SemaphoreOpts(&api.SemaphoreOptions{Prefix: "sem", Limit: 2, SemaphoreTryOnce: true, SemaphoreWaitTime: time.Second}))(t)
+		return harness.Good(n.Client.SemaphoreOpts(&api.SemaphoreOptions{Prefix: "sem", Limit: 2, SemaphoreTryOnce: true, SemaphoreWaitTime: time.Second}))(t)
 	}
 	a, b, c := semaphore(), semaphore(), semaphore()
 	for _, s := range []*api.Semaphore{a, b} {
@@ -190,16 +170,16 @@ func TestClientLock(t *testing.T) {
 // half the TTL and a short lock delay, which is renewed and deletes its keys at its
 // end. The candidate that holds the key is the leader, and the others watch the key.
 func TestLeaderElection(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
 	candidate := func() string {
-		id, _, err := n.client.Session().CreateNoChecks(&api.SessionEntry{Behavior: api.SessionBehaviorDelete, TTL: "10s", LockDelay: time.Millisecond}, nil)
+		id, _, err := n.Client.Session().CreateNoChecks(&api.SessionEntry{Behavior: api.SessionBehaviorDelete, TTL: "10s", LockDelay: time.Millisecond}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return id
 	}
 	run := func(id string) bool {
-		ok, _, err := n.client.KV().Acquire(&api.KVPair{Key: "leader", Value: []byte(id), Session: id}, nil)
+		ok, _, err := n.Client.KV().Acquire(&api.KVPair{Key: "leader", Value: []byte(id), Session: id}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -209,29 +189,29 @@ func TestLeaderElection(t *testing.T) {
 	if !run(one) || run(two) || !run(one) {
 		t.Fatal("there is not exactly one leader")
 	}
-	p, meta, err := n.client.KV().Get("leader", &api.QueryOptions{RequireConsistent: true})
+	p, meta, err := n.Client.KV().Get("leader", &api.QueryOptions{RequireConsistent: true})
 	if err != nil || p.Session != one || p.LockIndex != 1 {
 		t.Fatalf("Get(leader) = %+v, %v; want session %s and lock index 1", p, err, one)
 	}
-	if e, _, err := n.client.Session().Renew(one, nil); err != nil || e == nil || e.ID != one {
+	if e, _, err := n.Client.Session().Renew(one, nil); err != nil || e == nil || e.ID != one {
 		t.Errorf("renew: %v %v", e, err)
 	}
 	woken := make(chan error, 1)
 	go func() {
-		p, _, err := n.client.KV().Get("leader", &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: 15 * time.Second})
+		p, _, err := n.Client.KV().Get("leader", &api.QueryOptions{WaitIndex: meta.LastIndex, WaitTime: 15 * time.Second})
 		if err == nil && p != nil {
 			err = fmt.Errorf("the key is still there: %+v", p)
 		}
 		woken <- err
 	}()
-	if _, err := n.client.Session().Destroy(one, nil); err != nil {
+	if _, err := n.Client.Session().Destroy(one, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-woken; err != nil {
 		t.Fatal(err)
 	}
 	harness.Await(t, "the other to lead after the lock delay", func() bool { return run(two) })
-	if e, _, err := n.client.Session().Renew(one, nil); err != nil || e != nil {
+	if e, _, err := n.Client.Session().Renew(one, nil); err != nil || e != nil {
 		t.Errorf("renewed after its end: %v %v", e, err)
 	}
 }
@@ -239,9 +219,9 @@ func TestLeaderElection(t *testing.T) {
 // TestEvents checks that a blocking query for events returns only those whose filters
 // match the agent.
 func TestEvents(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	ev := n.client.Event()
-	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Tags: []string{"v1"}}); err != nil {
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	ev := n.Client.Event()
+	if err := n.Client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Tags: []string{"v1"}}); err != nil {
 		t.Fatal(err)
 	}
 	_, meta, err := ev.List("deploy", nil)

@@ -10,44 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
-
-// proc is an agent in its own process, so that a test can kill it.
-type proc struct {
-	*node
-	*harness.Agent
-}
-
-// spawn starts a single server with its data and its log in dir.
-func spawn(t testing.TB, bin, addr, dir string, args ...string) *proc {
-	t.Helper()
-	client, err := api.NewClient(&api.Config{Address: addr + ":8500"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &proc{node: &node{addr: addr, client: client}, Agent: &harness.Agent{Binary: bin, Addr: addr, Dir: dir}}
-	p.Start(t, append([]string{"-server", "-bootstrap-expect=1", "-node=node-a", "-data-dir=" + filepath.Join(dir, "data")}, args...)...)
-	return p
-}
-
-func (p *proc) register(name string) (uint64, error) {
-	_, err := p.client.Catalog().Register(&api.CatalogRegistration{
-		Node: "ext", Address: "10.0.0.1",
-		Service: &api.AgentService{ID: name, Service: name, Port: 1},
-		Checks:  api.HealthChecks{{CheckID: name, Name: name, ServiceID: name, Status: api.HealthPassing}},
-	}, nil)
-	if err != nil {
-		return 0, err
-	}
-	_, meta, err := p.client.Catalog().Service(name, "", nil)
-	if err != nil {
-		return 0, nil // the write itself was acknowledged
-	}
-	return meta.LastIndex, nil
-}
 
 // TestKilledAtAnyMoment kills a server repeatedly, the first times within moments of
 // its first start. It must always start again by itself, with every acknowledged write
@@ -60,7 +28,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	rounds := harness.Size(6, 12)
 	for round := range rounds {
-		p := spawn(t, bin, addr, dir)
+		p := lab.Spawn(t, bin, addr, dir)
 		killed := make(chan struct{})
 		var wg sync.WaitGroup
 		stop := sync.OnceFunc(func() {
@@ -71,7 +39,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				name := fmt.Sprintf("s-%d-%d", round, i)
-				index, err := p.register(name)
+				index, err := p.Register(name)
 				if err == nil {
 					acked = append(acked, name)
 					highest = max(highest, index)
@@ -94,12 +62,12 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		p.Kill(t)
 		stop()
 	}
-	p := spawn(t, bin, addr, dir)
+	p := lab.Spawn(t, bin, addr, dir)
 	harness.Await(t, "the server after the last kill", func() bool {
-		_, meta, err := p.client.Catalog().Services(nil)
+		_, meta, err := p.Client.Catalog().Services(nil)
 		return err == nil && meta.KnownLeader
 	})
-	services, meta, err := p.client.Catalog().Services(nil)
+	services, meta, err := p.Client.Catalog().Services(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,12 +108,12 @@ func TestRestoreBeforeNXDOMAIN(t *testing.T) {
 	harness.Long(t, "ten thousand writes")
 	harness.Heavy(t)
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
-	conf := write(t, dir+"/conf.hcl", `raft_snapshot_threshold = 6000
+	conf := harness.Write(t, dir+"/conf.hcl", `raft_snapshot_threshold = 6000
 raft_snapshot_interval = "1s"
 raft_trailing_logs = 5000`)
-	p := spawn(t, bin, addr, dir, "-config-file="+conf)
+	p := lab.Spawn(t, bin, addr, dir, "-config-file="+conf)
 	harness.Await(t, "a leader", func() bool {
-		_, err := p.register("first")
+		_, err := p.Register("first")
 		return err == nil
 	})
 	const writers, each = 32, 320
@@ -154,7 +122,7 @@ raft_trailing_logs = 5000`)
 		wg.Go(func() {
 			for i := range each {
 				name := fmt.Sprintf("w%d-%d", w, i)
-				if _, err := p.client.Catalog().Register(&api.CatalogRegistration{
+				if _, err := p.Client.Catalog().Register(&api.CatalogRegistration{
 					Node: fmt.Sprintf("n%d", w), Address: fmt.Sprintf("10.0.1.%d", w), Service: &api.AgentService{Service: name, Port: 1},
 				}, nil); err != nil {
 					t.Errorf("registering %s failed: %v", name, err)
@@ -168,13 +136,13 @@ raft_trailing_logs = 5000`)
 		snaps, err := filepath.Glob(filepath.Join(dir, "data/raft/snapshots/*.snap"))
 		return err == nil && len(snaps) > 0
 	})
-	last, err := p.register("last")
+	last, err := p.Register("last")
 	if err != nil || last < writers*each {
 		t.Fatalf("index %d, %v", last, err)
 	}
 	p.Kill(t)
 
-	p = spawn(t, bin, addr, dir, "-config-file="+conf)
+	p = lab.Spawn(t, bin, addr, dir, "-config-file="+conf)
 	servfails, answered := 0, false
 	harness.Await(t, "an answer for each name", func() bool {
 		good := 0
@@ -197,7 +165,7 @@ raft_trailing_logs = 5000`)
 		return good == 3
 	})
 	harness.Await(t, "an HTTP answer", func() bool { // HTTP opens after DNS
-		_, meta, err := p.client.Catalog().Service("last", "", nil)
+		_, meta, err := p.Client.Catalog().Service("last", "", nil)
 		if err == nil && meta.LastIndex < last {
 			t.Errorf("index %d after the restart, %d before", meta.LastIndex, last)
 		}

@@ -8,18 +8,20 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestLeaveAnswersWhatIsInFlight checks that the agent answers every request that it
 // received before it left, over UDP, TCP and HTTP.
 func TestLeaveAnswersWhatIsInFlight(t *testing.T) {
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
-	p := spawn(t, bin, addr, dir)
+	p := lab.Spawn(t, bin, addr, dir)
 	harness.Await(t, "a leader", func() bool {
-		_, err := p.register("web")
+		_, err := p.Register("web")
 		return err == nil
 	})
 	var left atomic.Bool
@@ -42,7 +44,7 @@ func TestLeaveAnswersWhatIsInFlight(t *testing.T) {
 	}
 	// Blocking queries end too, with the current result or with an error that the agent
 	// is leaving.
-	_, meta, err := p.client.Catalog().Service("web", "", nil)
+	_, meta, err := p.Client.Catalog().Service("web", "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

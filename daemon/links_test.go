@@ -3,139 +3,56 @@ package daemon_test
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/acl"
 	"consul.internal/gossip"
-	"consul.internal/internal/tlsx"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
 )
 
-const (
-	firstKey  = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
-	secondKey = "Kd0mU1yVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
-)
-
-// secure returns the settings of an agent with a certificate of ca, and a gossip key.
-func secure(t *testing.T, ca *tlsx.Authority, caPEM []byte, role tlsx.Role, dc string) string {
-	dir := t.TempDir()
-	certificateOf(t, dir, ca, role, dc, -time.Hour, 12*time.Hour)
-	write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
-	return fmt.Sprintf(`encrypt = %q
-tls {
-  defaults {
-    ca_file         = "%[2]s/ca.pem"
-    cert_file       = "%[2]s/cert.pem"
-    key_file        = "%[2]s/key.pem"
-    verify_incoming = true
-    verify_outgoing = true
-  }
-  internal_rpc { verify_server_hostname = true }
-}
-`, firstKey, dir)
-}
-
-// withLinks is like withSites, with TLS and a gossip key. hubs names the server that each of some datacenters dials. Such a
-// datacenter can open no other connection than to the server ports of that hub, and nobody can connect to it.
-func withLinks(t *testing.T, keys string, hubs map[string]string, test func(s *sites), hcl ...func(key string) string) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &sites{cluster: newCluster(t)}
-		ca, caPEM := longAuthority(t)
-		for key := range strings.FieldsSeq(keys) {
-			dc, role := key[:1], tlsx.Client
-			m := spec{key: key, server: key[1] == 's', join: []string{dc + "s1"}, flags: []string{"-datacenter=dc" + dc}}
-			if m.server {
-				m.expect, role = strings.Count(keys, key[:2]), tlsx.Server
-				if hubs[dc] == "" {
-					m.flags = append(m.flags, "-retry-join-wan=1s1", "-retry-interval-wan=1s")
-				} else {
-					m.flags = append(m.flags, fmt.Sprintf(`-hcl=federation { link = [%q] }`, hubs[dc]))
-				}
-			}
-			m.flags = append(m.flags, "-hcl="+secure(t, ca, caPEM, role, "dc"+dc))
-			for _, more := range hcl {
-				m.flags, s.token = append(m.flags, "-hcl="+more(key)), rootToken
-			}
-			s.add(m)
-		}
-		for dc, hub := range hubs {
-			s.onlyDials(dc, hub[:1], hubs)
-		}
-		s.up(strings.Fields(keys)...)
-		time.Sleep(15 * time.Second)
-		test(s)
-	})
-}
-
-// onlyDials puts a datacenter behind a firewall that lets it dial the server ports of its hub, and lets its own spokes in.
-func (s *sites) onlyDials(dc, hub string, hubs map[string]string) {
-	for _, in := range s.nodes {
-		for _, out := range s.nodes {
-			switch other := out.key[:1]; {
-			case in.key[:1] != dc, other == dc, strings.HasPrefix(hubs[other], dc):
-			case other == hub:
-				s.net.CutPort(in.ip, out.ip, 8302)
-				s.net.CutPort(out.ip, in.ip, 8302)
-				s.net.CutPort(out.ip, in.ip, 8300)
-			default:
-				s.net.Cut(in.ip, out.ip)
-			}
-		}
-	}
-}
-
 // allReach checks that each agent resolves and calls the datacenter of each agent.
-func (s *sites) allReach(when string) {
-	s.t.Helper()
-	for _, from := range s.running(false) {
-		for _, to := range s.running(false) {
-			dc := to.key[:1]
-			s.expect(when, from.key, "web.service.dc"+dc, "NOERROR 10.9.0."+dc)
+func allReach(s *lab.Sites, when string) {
+	s.T.Helper()
+	for _, from := range s.Running(false) {
+		for _, to := range s.Running(false) {
+			dc := to.Key[:1]
+			s.Expect(when, from.Key, "web.service.dc"+dc, "NOERROR 10.9.0."+dc)
 			in := &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc" + dc}}}
-			if _, err := rpc.Call(s.t.Context(), from.d.Caller(), rpc.CatalogNodes, in); err != nil {
-				s.t.Errorf("%s: a call from %s to dc%s: %v", when, from.key, dc, err)
+			if _, err := rpc.Call(s.T.Context(), from.Caller, rpc.CatalogNodes, in); err != nil {
+				s.T.Errorf("%s: a call from %s to dc%s: %v", when, from.Key, dc, err)
 			}
 		}
 	}
-}
-
-// placeEverywhere registers the instances that allReach expects.
-func (s *sites) placeEverywhere() {
-	for _, n := range s.running(true) {
-		s.place(n.key, "web", "10.9.0."+n.key[:1])
-	}
-	time.Sleep(time.Second)
 }
 
 // allAlive checks that each running server has the others as live members of the WAN pool, and that all answer a key query.
-func (s *sites) allAlive(when string) {
-	s.t.Helper()
-	servers := s.running(true)
+func allAlive(s *lab.Sites, when string) {
+	s.T.Helper()
+	servers := s.Running(true)
 	for _, n := range servers {
 		var alive []string
-		for _, m := range n.d.WAN().Members() {
+		for _, m := range n.Pools.WAN().Members() {
 			if m.Status == gossip.StatusAlive {
 				alive = append(alive, m.Name)
 			}
 		}
 		if len(alive) != len(servers) {
-			s.t.Errorf("%s: %s has the live members %v", when, n.key, alive)
+			s.T.Errorf("%s: %s has the live members %v", when, n.Key, alive)
 		}
-		if got, err := n.d.WAN().Keyring(s.t.Context(), gossip.ListKeys, "", 0); err != nil || got.NumNodes != len(servers) {
-			s.t.Errorf("%s: %s lists the keys of %d servers: %v", when, n.key, got.NumNodes, err)
+		if got, err := n.Pools.WAN().Keyring(s.T.Context(), gossip.ListKeys, "", 0); err != nil || got.NumNodes != len(servers) {
+			s.T.Errorf("%s: %s lists the keys of %d servers: %v", when, n.Key, got.NumNodes, err)
 		}
 	}
 }
 
-func linksUp(n *labNode) (servers []string) {
-	for _, l := range n.d.WAN().Links() {
+func linksUp(n *lab.Node) (servers []string) {
+	for _, l := range n.Pools.WAN().Links() {
 		if l.Up && l.Problem == "" {
 			servers = append(servers, l.Server)
 		}
@@ -147,47 +64,47 @@ func linksUp(n *labNode) (servers []string) {
 func TestLinks(t *testing.T) {
 	harness.Heavy(t)
 	t.Parallel()
-	withLinks(t, "1s1 1s2 1s3 2s1 2s2 3s1 3c1 4s1", map[string]string{"2": "1s1", "3": "1s2:8300"}, func(s *sites) {
-		if got := linksUp(s.nodes["3s1"]); !slices.Equal(got, []string{"1s1", "1s2", "1s3"}) {
-			s.t.Errorf("3s1 has links to %v", got)
+	lab.WithLinks(t, "1s1 1s2 1s3 2s1 2s2 3s1 3c1 4s1", map[string]string{"2": "1s1", "3": "1s2:8300"}, func(s *lab.Sites) {
+		if got := linksUp(s.Nodes["3s1"]); !slices.Equal(got, []string{"1s1", "1s2", "1s3"}) {
+			s.T.Errorf("3s1 has links to %v", got)
 		}
-		s.placeEverywhere()
-		s.allReach("at the start")
+		s.PlaceEverywhere()
+		allReach(s, "at the start")
 		time.Sleep(2 * time.Minute)
-		s.allAlive("after two minutes")
+		allAlive(s, "after two minutes")
 		for _, op := range []rpc.KeyringRequest{
-			{Op: rpc.KeyringInstall, Key: secondKey}, {Op: rpc.KeyringUse, Key: secondKey}, {Op: rpc.KeyringRemove, Key: firstKey},
+			{Op: rpc.KeyringInstall, Key: lab.SecondKey}, {Op: rpc.KeyringUse, Key: lab.SecondKey}, {Op: rpc.KeyringRemove, Key: lab.FirstKey},
 		} {
-			for _, op.Datacenter = range s.nodes["3s1"].d.Datacenters() {
-				for _, pool := range insist(s, "3c1", rpc.PoolKeyring, &op).Pools {
+			for _, op.Datacenter = range s.Nodes["3s1"].Datacenters() {
+				for _, pool := range lab.Insist(s, "3c1", rpc.PoolKeyring, &op).Pools {
 					if pool.Error != "" {
-						s.t.Errorf("key operation %v in %s: %s %v", op.Op, pool.Datacenter, pool.Error, pool.Messages)
+						s.T.Errorf("key operation %v in %s: %s %v", op.Op, pool.Datacenter, pool.Error, pool.Messages)
 					}
 				}
 			}
 		}
-		for _, n := range s.running(false) {
-			if n.d.Pool().Keys() != 1 || !n.d.Pool().EncryptsWith(secondKey) || (n.server && !n.d.WAN().EncryptsWith(secondKey)) {
-				s.t.Errorf("%s has missed the key rotation", n.key)
+		for _, n := range s.Running(false) {
+			if n.Pools.LAN().Keys() != 1 || !n.Pools.LAN().EncryptsWith(lab.SecondKey) || (n.Server && !n.Pools.WAN().EncryptsWith(lab.SecondKey)) {
+				s.T.Errorf("%s has missed the key rotation", n.Key)
 			}
 		}
 		for _, key := range []string{"1s1", "1s2", "1s3"} {
-			s.down(key)
+			s.Down(key)
 			time.Sleep(5 * time.Second)
-			s.allReach("five seconds after the death of " + key)
-			s.up(key)
+			allReach(s, "five seconds after the death of "+key)
+			s.Up(key)
 			time.Sleep(20 * time.Second)
-			if got := linksUp(s.nodes["3s1"]); len(got) != 3 {
-				s.t.Errorf("after the return of %s, 3s1 has links to %v", key, got)
+			if got := linksUp(s.Nodes["3s1"]); len(got) != 3 {
+				s.T.Errorf("after the return of %s, 3s1 has links to %v", key, got)
 			}
 		}
-		if err := s.leave(s.nodes["3s1"]); err != nil {
-			s.t.Fatal(err)
+		if err := s.Leave(s.Nodes["3s1"]); err != nil {
+			s.T.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		for _, n := range s.running(true) {
-			if dcs := n.d.Datacenters(); slices.Contains(dcs, "dc3") {
-				s.t.Errorf("after dc3 has left, %s lists %v", n.key, dcs)
+		for _, n := range s.Running(true) {
+			if dcs := n.Datacenters(); slices.Contains(dcs, "dc3") {
+				s.T.Errorf("after dc3 has left, %s lists %v", n.Key, dcs)
 			}
 		}
 	})
@@ -197,37 +114,37 @@ func TestLinks(t *testing.T) {
 func TestTwoHubs(t *testing.T) {
 	harness.Heavy(t)
 	t.Parallel()
-	withLinks(t, "1s1 2s1 3s1 4s1 5s1", map[string]string{"3": "1s1", "4": "2s1", "5": "3s1"}, func(s *sites) {
-		s.placeEverywhere()
-		s.allReach("at the start")
+	lab.WithLinks(t, "1s1 2s1 3s1 4s1 5s1", map[string]string{"3": "1s1", "4": "2s1", "5": "3s1"}, func(s *lab.Sites) {
+		s.PlaceEverywhere()
+		allReach(s, "at the start")
 		time.Sleep(time.Minute)
-		s.allAlive("after a minute")
+		allAlive(s, "after a minute")
 	})
 }
 
 // TestLinkReturns cuts a site off for longer than gossip waits, and restarts both ends meanwhile.
 func TestLinkReturns(t *testing.T) {
 	t.Parallel()
-	withLinks(t, "1s1 2s1 3s1", map[string]string{"2": "1s1", "3": "1s1"}, func(s *sites) {
-		s.placeEverywhere()
-		s.allReach("at the start")
+	lab.WithLinks(t, "1s1 2s1 3s1", map[string]string{"2": "1s1", "3": "1s1"}, func(s *lab.Sites) {
+		s.PlaceEverywhere()
+		allReach(s, "at the start")
 		for _, restart := range []string{"", "1s1", "2s1"} {
-			s.between("1", "2", s.net.Cut)
+			s.Between("1", "2", s.Net.Cut)
 			time.Sleep(3 * time.Minute)
 			if restart != "" {
-				s.down(restart)
-				s.up(restart)
+				s.Down(restart)
+				s.Up(restart)
 				time.Sleep(20 * time.Second)
 			}
-			s.expect("while dc2 is cut off", "1s1 3s1", "web.service.dc2", "NOERROR stale 10.9.0.2")
-			if links := s.nodes["2s1"].d.WAN().Links(); len(links) != 1 || links[0].Up || !strings.Contains(links[0].Problem, "no answer") {
-				s.t.Errorf("while dc2 is cut off, its links are %+v", links)
+			s.Expect("while dc2 is cut off", "1s1 3s1", "web.service.dc2", "NOERROR stale 10.9.0.2")
+			if links := s.Nodes["2s1"].Pools.WAN().Links(); len(links) != 1 || links[0].Up || !strings.Contains(links[0].Problem, "no answer") {
+				s.T.Errorf("while dc2 is cut off, its links are %+v", links)
 			}
-			s.between("1", "2", s.net.Heal)
+			s.Between("1", "2", s.Net.Heal)
 			time.Sleep(5 * time.Second)
-			s.allReach("five seconds after the cut, and the restart of " + restart)
+			allReach(s, "five seconds after the cut, and the restart of "+restart)
 			time.Sleep(15 * time.Second)
-			s.allAlive("after the restart of " + restart)
+			allAlive(s, "after the restart of "+restart)
 		}
 	})
 }
@@ -236,24 +153,24 @@ func TestLinkReturns(t *testing.T) {
 func TestNarrowTokenBehindHub(t *testing.T) {
 	t.Parallel()
 	hcl := func(key string) string {
-		dns := map[bool]string{false: rootToken, true: victimSecret}[key == "2s1"]
+		dns := map[bool]string{false: lab.RootToken, true: lab.VictimSecret}[key == "2s1"]
 		return fmt.Sprintf(`primary_datacenter = "dc1"
 			acl { enabled = true, default_policy = "deny", enable_token_replication = true
-			tokens { initial_management = %q, replication = %[1]q, agent = %[1]q, dns = %q } }`, rootToken, dns)
+			tokens { initial_management = %q, replication = %[1]q, agent = %[1]q, dns = %q } }`, lab.RootToken, dns)
 	}
-	withLinks(t, "1s1 2s1 3s1", map[string]string{"2": "1s1", "3": "1s1"}, func(s *sites) {
+	lab.WithLinks(t, "1s1 2s1 3s1", map[string]string{"2": "1s1", "3": "1s1"}, func(s *lab.Sites) {
 		rules := acl.Policy{Name: "web", Rules: `service "web" { policy = "read" } node_prefix "" { policy = "read" }`}
-		id := insist(s, "1s1", rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: s.asRoot(), Set: rules}).Policy.ID
-		narrow := acl.Token{SecretID: victimSecret, Policies: []acl.Link{{ID: id}}}
-		insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: s.asRoot(), Set: narrow})
-		s.placeEverywhere()
-		s.place("3s1", "hidden", "10.9.9.9")
+		id := lab.Insist(s, "1s1", rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: s.AsRoot(), Set: rules}).Policy.ID
+		narrow := acl.Token{SecretID: lab.VictimSecret, Policies: []acl.Link{{ID: id}}}
+		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: s.AsRoot(), Set: narrow})
+		s.PlaceEverywhere()
+		s.Place("3s1", "hidden", "10.9.9.9")
 		for _, when := range []string{"after the token was made", "after a restart of the hub"} {
 			time.Sleep(time.Minute)
-			s.expect(when, "2s1", "web.service.dc3", "NOERROR 10.9.0.3")
-			s.expect(when, "2s1", "hidden.service.dc3", "NXDOMAIN")
-			s.down("1s1")
-			s.up("1s1")
+			s.Expect(when, "2s1", "web.service.dc3", "NOERROR 10.9.0.3")
+			s.Expect(when, "2s1", "hidden.service.dc3", "NXDOMAIN")
+			s.Down("1s1")
+			s.Up("1s1")
 		}
 	}, hcl)
 }
@@ -262,79 +179,79 @@ func TestNarrowTokenBehindHub(t *testing.T) {
 // also when one of them is back.
 func TestRestoredHubAwaitsItsSites(t *testing.T) {
 	t.Parallel()
-	withLinks(t, "1s1 2s1 3s1", map[string]string{"2": "1s1", "3": "1s1"}, func(s *sites) {
-		s.placeEverywhere()
-		hub, archive := s.nodes["1s1"], s.archive("1s1")
-		s.down("1s1")
-		hub.end.Wait()
-		mustSucceed(s.t, os.RemoveAll(hub.dir))
-		hub.args = append(slices.DeleteFunc(hub.args, func(a string) bool { return strings.HasPrefix(a, "-retry-join-wan") }), "-restore="+archive)
-		s.between("1", "2", s.net.Cut)
-		s.up("1s1")
+	lab.WithLinks(t, "1s1 2s1 3s1", map[string]string{"2": "1s1", "3": "1s1"}, func(s *lab.Sites) {
+		s.PlaceEverywhere()
+		hub, archive := s.Nodes["1s1"], s.Archive("1s1")
+		s.Down("1s1")
+		hub.AwaitExit()
+		harness.Must(s.T, os.RemoveAll(hub.Dir()))
+		hub.Args = append(slices.DeleteFunc(hub.Args, func(a string) bool { return strings.HasPrefix(a, "-retry-join-wan") }), "-restore="+archive)
+		s.Between("1", "2", s.Net.Cut)
+		s.Up("1s1")
 		time.Sleep(3 * time.Second)
-		s.expect("before the site has dialed", "1s1", "web.service.dc2", "SERVFAIL")
+		s.Expect("before the site has dialed", "1s1", "web.service.dc2", "SERVFAIL")
 		time.Sleep(5 * time.Second)
-		s.expect("when the other site has", "1s1", "web.service.dc3", "NOERROR 10.9.0.3")
-		s.expect("when the other site has", "1s1", "web.service.dc2", "SERVFAIL")
-		s.between("1", "2", s.net.Heal)
+		s.Expect("when the other site has", "1s1", "web.service.dc3", "NOERROR 10.9.0.3")
+		s.Expect("when the other site has", "1s1", "web.service.dc2", "SERVFAIL")
+		s.Between("1", "2", s.Net.Heal)
 		time.Sleep(20 * time.Second)
-		s.expect("afterwards", "1s1", "web.service.dc2", "NOERROR 10.9.0.2")
-		s.expect("afterwards", "1s1", "web.service.dc9", "NXDOMAIN")
+		s.Expect("afterwards", "1s1", "web.service.dc2", "NOERROR 10.9.0.2")
+		s.Expect("afterwards", "1s1", "web.service.dc9", "NXDOMAIN")
 	})
 }
 
 // TestRestoredClusterAwaitsSitesOnce checks that all its servers wait when it forms, and that a later start does not.
 func TestRestoredClusterAwaitsSitesOnce(t *testing.T) {
 	t.Parallel()
-	withLinks(t, "1s1 1s2 1s3 2s1", map[string]string{"2": "1s1"}, func(s *sites) {
-		s.placeEverywhere()
-		hub, archive := []string{"1s1", "1s2", "1s3"}, s.archive("1s1")
-		s.down(hub...)
+	lab.WithLinks(t, "1s1 1s2 1s3 2s1", map[string]string{"2": "1s1"}, func(s *lab.Sites) {
+		s.PlaceEverywhere()
+		hub, archive := []string{"1s1", "1s2", "1s3"}, s.Archive("1s1")
+		s.Down(hub...)
 		for _, key := range hub {
-			n := s.nodes[key]
-			n.end.Wait()
-			mustSucceed(s.t, os.RemoveAll(n.dir))
-			n.args = slices.DeleteFunc(n.args, func(a string) bool { return strings.HasPrefix(a, "-retry-join-wan") })
+			n := s.Nodes[key]
+			n.AwaitExit()
+			harness.Must(s.T, os.RemoveAll(n.Dir()))
+			n.Args = slices.DeleteFunc(n.Args, func(a string) bool { return strings.HasPrefix(a, "-retry-join-wan") })
 		}
-		s.nodes["1s1"].args = append(s.nodes["1s1"].args, "-restore="+archive)
-		s.between("1", "2", s.net.Cut)
-		s.up(hub...)
+		s.Nodes["1s1"].Args = append(s.Nodes["1s1"].Args, "-restore="+archive)
+		s.Between("1", "2", s.Net.Cut)
+		s.Up(hub...)
 		time.Sleep(5 * time.Second)
-		s.expect("before the site has dialed", "1s1 1s2 1s3", "web.service.dc2", "SERVFAIL")
-		s.between("1", "2", s.net.Heal)
+		s.Expect("before the site has dialed", "1s1 1s2 1s3", "web.service.dc2", "SERVFAIL")
+		s.Between("1", "2", s.Net.Heal)
 		time.Sleep(20 * time.Second)
-		s.down("1s2")
-		s.up("1s2")
+		s.Down("1s2")
+		s.Up("1s2")
 		time.Sleep(5 * time.Second)
-		s.expect("after a restart", "1s2", "web.service.dc9", "NXDOMAIN")
+		s.Expect("after a restart", "1s2", "web.service.dc9", "NXDOMAIN")
 	})
 }
 
 // TestForgottenSiteDialsAgain checks that a site which was forgotten stays out, and that the advice brings it back.
 func TestForgottenSiteDialsAgain(t *testing.T) {
 	t.Parallel()
-	withLinks(t, "1s1 2s1", map[string]string{"2": "1s1"}, func(s *sites) {
-		hub := s.nodes["1s1"].d.WAN()
-		s.between("1", "2", s.net.Cut)
+	lab.WithLinks(t, "1s1 2s1", map[string]string{"2": "1s1"}, func(s *lab.Sites) {
+		hub := s.Nodes["1s1"].Pools.WAN()
+		s.Between("1", "2", s.Net.Cut)
 		time.Sleep(3 * time.Minute)
 		if err := hub.RemoveDatacenter("dc2"); err != nil {
-			s.t.Fatal(err)
+			s.T.Fatal(err)
 		}
-		s.between("1", "2", s.net.Heal)
+		s.Between("1", "2", s.Net.Heal)
 		time.Sleep(time.Minute)
 		links := hub.Links()
 		if len(links) != 1 || len(hub.Datacenters()) != 1 || !strings.Contains(links[0].Problem, "was forgotten") {
-			s.t.Fatalf("the hub has the datacenters %v and the links %+v", hub.Datacenters(), links)
+			s.T.Fatalf("the hub has the datacenters %v and the links %+v", hub.Datacenters(), links)
 		}
 		_, advice, _ := strings.Cut(links[0].Problem, "join -wan ")
 		addr, _, _ := strings.Cut(advice, `"`)
 		addr = strings.Trim(addr, "'") // as the shell does
-		if _, err := hub.Join(s.t.Context(), []string{addr}); err != nil {
-			s.t.Fatal(err)
+		if _, err := hub.Join(s.T.Context(), []string{addr}); err != nil {
+			s.T.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)
-		s.placeEverywhere()
-		s.allReach("after the join")
+		s.PlaceEverywhere()
+		allReach(s, "after the join")
 	})
 }
 
@@ -347,32 +264,32 @@ func TestWithoutUDP(t *testing.T) {
 
 func testWithoutUDP(t *testing.T, both bool) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := &sites{cluster: newCluster(t)}
+	lab.Bubble(t, func(t *testing.T) {
+		s := &lab.Sites{Cluster: lab.NewCluster(t)}
 		keys := []string{"1s1", "2s1", "3s1"}
 		for _, key := range keys {
-			s.add(spec{key: key, server: true, expect: 1, flags: []string{"-datacenter=dc" + key[:1], "-retry-join-wan=1s1"}})
+			s.Add(lab.Spec{Key: key, Server: true, Expect: 1, Flags: []string{"-datacenter=dc" + key[:1], "-retry-join-wan=1s1"}})
 		}
-		s.between("1", "", func(a, b string) {
-			s.net.SetRule(a, b, memnet.Rule{Delay: time.Millisecond, NoPackets: both})
-			s.net.SetRule(b, a, memnet.Rule{Delay: time.Millisecond, NoPackets: true})
+		s.Between("1", "", func(a, b string) {
+			s.Net.SetRule(a, b, memnet.Rule{Delay: time.Millisecond, NoPackets: both})
+			s.Net.SetRule(b, a, memnet.Rule{Delay: time.Millisecond, NoPackets: true})
 		})
-		s.between("2", "3", s.net.Cut)
-		s.up(keys...)
+		s.Between("2", "3", s.Net.Cut)
+		s.Up(keys...)
 		time.Sleep(10 * time.Second)
-		s.placeEverywhere()
-		s.allReach("at the start")
+		s.PlaceEverywhere()
+		allReach(s, "at the start")
 		time.Sleep(5 * time.Minute)
-		s.allReach("after five minutes")
-		for _, n := range s.running(true) {
-			if failed := n.logs.FilterMessageSnippet("member-failed").Len(); failed > 0 {
-				t.Errorf("%s has reported %d failed servers", n.key, failed)
+		allReach(s, "after five minutes")
+		for _, n := range s.Running(true) {
+			if failed := n.Logs.FilterMessageSnippet("member-failed").Len(); failed > 0 {
+				t.Errorf("%s has reported %d failed servers", n.Key, failed)
 			}
-			if warned := n.logs.FilterMessageSnippet("UDP probes failed").Len(); warned > 4 {
-				t.Errorf("%s has warned %d times of failed probes", n.key, warned)
+			if warned := n.Logs.FilterMessageSnippet("UDP probes failed").Len(); warned > 4 {
+				t.Errorf("%s has warned %d times of failed probes", n.Key, warned)
 			}
 		}
-		if got, err := s.nodes["1s1"].d.WAN().Ping(t.Context(), "2s1.dc2"); err != nil {
+		if got, err := s.Nodes["1s1"].Pools.WAN().Ping(t.Context(), "2s1.dc2"); err != nil {
 			t.Errorf("the hub's ping took %v: %v", got, err)
 		}
 	})
@@ -383,17 +300,17 @@ func TestAdvertisedPort(t *testing.T) {
 	t.Parallel()
 	hcl := func(key string) string {
 		return map[string]string{"2s1": "advertise_addr_wan = \"10.0.0.2:18300\"\nports { server = 18300 }"}[key] +
-			fmt.Sprintf("\nencrypt = %q", firstKey)
+			fmt.Sprintf("\nencrypt = %q", lab.FirstKey)
 	}
-	withSites(t, "1s1 2s1", hcl, func(s *sites) {
-		s.net.CutPort(s.nodes["1s1"].ip, s.nodes["2s1"].ip, 8302)
-		s.placeEverywhere()
+	lab.WithSites(t, "1s1 2s1", hcl, func(s *lab.Sites) {
+		s.Net.CutPort(s.Nodes["1s1"].IP, s.Nodes["2s1"].IP, 8302)
+		s.PlaceEverywhere()
 		for _, when := range []string{"at the start", "after a restart"} {
 			time.Sleep(15 * time.Second)
-			s.allReach(when)
-			s.allAlive(when)
-			s.down("1s1")
-			s.up("1s1")
+			allReach(s, when)
+			allAlive(s, when)
+			s.Down("1s1")
+			s.Up("1s1")
 		}
 	})
 }
@@ -401,14 +318,14 @@ func TestAdvertisedPort(t *testing.T) {
 // TestReturnBehindRestartedHub brings a server back whose leave only a third datacenter remembers.
 func TestReturnBehindRestartedHub(t *testing.T) {
 	t.Parallel()
-	withLinks(t, "1s1 2s1 3s1", map[string]string{"3": "1s1"}, func(s *sites) {
-		mustSucceed(s.t, s.leave(s.nodes["3s1"]))
+	lab.WithLinks(t, "1s1 2s1 3s1", map[string]string{"3": "1s1"}, func(s *lab.Sites) {
+		harness.Must(s.T, s.Leave(s.Nodes["3s1"]))
 		time.Sleep(10 * time.Second)
-		s.down("1s1")
-		s.up("1s1")
+		s.Down("1s1")
+		s.Up("1s1")
 		time.Sleep(10 * time.Second)
-		s.up("3s1")
+		s.Up("3s1")
 		time.Sleep(3 * time.Second)
-		s.allAlive("after its return")
+		allAlive(s, "after its return")
 	})
 }

@@ -9,9 +9,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/hashicorp/consul/api"
+
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
-	"github.com/hashicorp/consul/api"
+	"consul.internal/test/lab"
 )
 
 // blockable returns the rows whose requests can be blocking queries.
@@ -21,7 +23,7 @@ func (m *matrix) blockable(c *http.Client, rows []*httpRow) (reads []*httpRow) {
 		if r.method != http.MethodGet || r.stream || r.once || len(r.takes) == 0 {
 			continue
 		}
-		a, err := m.request(c, r, &bearer{secret: rootToken}, "")
+		a, err := m.request(c, r, &bearer{secret: lab.RootToken}, "")
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -89,7 +91,7 @@ var waitingQueries = regexp.MustCompile(`(?m)^consul_rpc_queries_blocking (\d+)$
 // waiting returns the number of queries that are blocked at the server.
 func (m *matrix) waiting(c *http.Client) int {
 	m.t.Helper()
-	a, err := m.request(c, &httpRow{method: "GET", path: "/v1/agent/metrics?format=prometheus"}, &bearer{secret: rootToken}, "")
+	a, err := m.request(c, &httpRow{method: "GET", path: "/v1/agent/metrics?format=prometheus"}, &bearer{secret: lab.RootToken}, "")
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -119,7 +121,7 @@ type blocked struct {
 func (m *matrix) block(c *http.Client, r *httpRow, how string) *blocked {
 	m.t.Helper()
 	w := &blocked{row: r, how: how, ended: make(chan *answer, 1)}
-	w.token = m.newToken(m.t, "revoked-"+strconv.FormatUint(m.made.Add(1), 10), aclmatrix.Both(r.takes[0]).Rules)
+	w.token = m.NewToken(m.t, "revoked-"+strconv.FormatUint(m.made.Add(1), 10), aclmatrix.Both(r.takes[0]).Rules)
 	b := &bearer{secret: w.token.SecretID}
 	a, err := m.request(c, r, b, "")
 	if err != nil || !strings.Contains(a.body, m.fill(r.text)) || a.lacks() {
@@ -149,23 +151,23 @@ func (m *matrix) revoke(t *testing.T, w *blocked) {
 	var err error
 	want := "ACL not found"
 	if w.how == "token" {
-		_, err = m.client.ACL().TokenDelete(w.token.AccessorID, nil)
+		_, err = m.Client.ACL().TokenDelete(w.token.AccessorID, nil)
 	} else {
 		want = "lacks permission"
 		p := w.token.Policies[0]
-		_, _, err = m.client.ACL().PolicyUpdate(&api.ACLPolicy{ID: p.ID, Name: p.Name}, nil)
+		_, _, err = m.Client.ACL().PolicyUpdate(&api.ACLPolicy{ID: p.ID, Name: p.Name}, nil)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	if w.row.path == "/v1/event/list" { // this query ends only at the next event
-		if _, _, err := m.client.Event().Fire(&api.UserEvent{Name: "e"}, nil); err != nil {
+		if _, _, err := m.Client.Event().Fire(&api.UserEvent{Name: "e"}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if w.row.path == leafPath { // this one only at the next certificate
 		rotate := &api.CAConfig{Provider: "consul", Config: map[string]any{"PrivateKeyType": "ec", "PrivateKeyBits": 384}}
-		if _, err := m.client.Connect().CASetConfig(rotate, nil); err != nil {
+		if _, err := m.Client.Connect().CASetConfig(rotate, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -216,7 +218,7 @@ func TestRevokedWhileBlocked(t *testing.T) {
 // agent does not return a change after its token was deleted.
 func TestRevokedWhileServiceIsAwaited(t *testing.T) {
 	m, c := newMatrix(t), newHTTPClient(t)
-	token := m.newToken(t, "awaits", `service "app" { policy = "read" }`)
+	token := m.NewToken(t, "awaits", `service "app" { policy = "read" }`)
 	r, b := &httpRow{method: "GET", path: "/v1/agent/service/app1"}, &bearer{secret: token.SecretID}
 	a, err := m.request(c, r, b, "")
 	if err != nil || a.status != http.StatusOK {
@@ -230,10 +232,10 @@ func TestRevokedWhileServiceIsAwaited(t *testing.T) {
 		}
 		ended <- a
 	}()
-	if _, err := m.client.ACL().TokenDelete(token.AccessorID, nil); err != nil {
+	if _, err := m.Client.ACL().TokenDelete(token.AccessorID, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.client.Agent().ServiceRegister(&api.AgentServiceRegistration{ID: "app1", Name: "app", Port: 99}); err != nil {
+	if err := m.Client.Agent().ServiceRegister(&api.AgentServiceRegistration{ID: "app1", Name: "app", Port: 99}); err != nil {
 		t.Fatal(err)
 	}
 	if a := <-ended; a.status != http.StatusForbidden {

@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/consul/api"
+	"github.com/miekg/dns"
+
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
-	"github.com/hashicorp/consul/api"
-	"github.com/miekg/dns"
+	"consul.internal/test/lab"
 )
 
 // dnsRow is a line of testdata/matrix/dns.txt.
@@ -66,17 +68,17 @@ func (m *matrix) show(t *testing.T, policy *api.ACLPolicy, rules string, i int) 
 	t.Helper()
 	seen, hidden := marks[i%2], marks[(i+1)%2]
 	policy.Rules = rules + `node "` + seen + `" { policy = "read" }` + "\n" + `node "` + hidden + `" { policy = "deny" }`
-	if _, _, err := m.client.ACL().PolicyUpdate(policy, nil); err != nil {
+	if _, _, err := m.Client.ACL().PolicyUpdate(policy, nil); err != nil {
 		t.Fatal(err)
 	}
 	harness.Await(t, "the rules to be in effect for DNS", func() bool {
-		return m.dig(t, hidden+".node.consul.", dns.TypeA).Rcode == dns.RcodeNameError && len(m.dig(t, seen+".node.consul.", dns.TypeA).Answer) == 1
+		return m.Dig(t, hidden+".node.consul.", dns.TypeA).Rcode == dns.RcodeNameError && len(m.Dig(t, seen+".node.consul.", dns.TypeA).Answer) == 1
 	})
 }
 
 func (m *matrix) setDNSToken(t *testing.T, secret string) {
 	t.Helper()
-	if _, err := m.client.Raw().Write("/v1/agent/token/dns", map[string]string{"Token": secret}, nil, nil); err != nil {
+	if _, err := m.Client.Raw().Write("/v1/agent/token/dns", map[string]string{"Token": secret}, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -92,7 +94,7 @@ func TestDNSMatrix(t *testing.T) {
 			&rpc.RegisterRequest{Target: m.root(),
 				Registration: catalog.Registration{Node: &catalog.Node{Name: name, Address: "10.9.0." + string(rune('1'+i))}}})
 	}
-	token := m.newToken(t, "of-dns", "")
+	token := m.NewToken(t, "of-dns", "")
 	policy := &api.ACLPolicy{ID: token.Policies[0].ID, Name: "of-dns"}
 	m.setDNSToken(t, token.SecretID)
 	var ways []aclmatrix.Alternatives
@@ -105,7 +107,7 @@ func TestDNSMatrix(t *testing.T) {
 		t.Helper()
 		for _, r := range rows {
 			asked++
-			a := m.dig(t, r.name, r.qtype)
+			a := m.Dig(t, r.name, r.qtype)
 			if what := r.judge(b, a); what != "" {
 				t.Errorf("line %d: %s %s: %v", r.line, b.name, what, a)
 			}
@@ -119,16 +121,16 @@ func TestDNSMatrix(t *testing.T) {
 		})
 	}
 	t.Run("management", func(t *testing.T) {
-		m.setDNSToken(t, rootToken)
+		m.setDNSToken(t, lab.RootToken)
 		harness.Await(t, "the token", func() bool {
-			return !slices.ContainsFunc(marks[:], func(name string) bool { return len(m.dig(t, name+".node.consul.", dns.TypeA).Answer) == 0 })
+			return !slices.ContainsFunc(marks[:], func(name string) bool { return len(m.Dig(t, name+".node.consul.", dns.TypeA).Answer) == 0 })
 		})
 		look(t, &bearer{name: "management", all: true})
 	})
 	t.Run("anonymous", func(t *testing.T) {
 		m.setDNSToken(t, "")
 		harness.Await(t, "the token", func() bool {
-			return !slices.ContainsFunc(marks[:], func(name string) bool { return m.dig(t, name+".node.consul.", dns.TypeA).Rcode != dns.RcodeNameError })
+			return !slices.ContainsFunc(marks[:], func(name string) bool { return m.Dig(t, name+".node.consul.", dns.TypeA).Rcode != dns.RcodeNameError })
 		})
 		look(t, &bearer{name: "anonymous"})
 	})
@@ -136,14 +138,14 @@ func TestDNSMatrix(t *testing.T) {
 		m.setDNSToken(t, token.SecretID)
 		m.show(t, policy, aclmatrix.Both([]aclmatrix.Right{{Resource: "service", Access: "read", Name: "*"},
 			{Resource: "node", Access: "read", Name: "*"}}).Rules, 0)
-		if a := m.dig(t, "q.query.consul.", dns.TypeA); len(a.Answer) != 1 {
+		if a := m.Dig(t, "q.query.consul.", dns.TypeA); len(a.Answer) != 1 {
 			t.Fatal(a)
 		}
-		if _, err := m.client.ACL().TokenDelete(token.AccessorID, nil); err != nil {
+		if _, err := m.Client.ACL().TokenDelete(token.AccessorID, nil); err != nil {
 			t.Fatal(err)
 		}
 		harness.Await(t, "the end of its answers", func() bool {
-			return m.dig(t, "n1.node.consul.", dns.TypeA).Rcode == dns.RcodeServerFailure
+			return m.Dig(t, "n1.node.consul.", dns.TypeA).Rcode == dns.RcodeServerFailure
 		})
 		for _, r := range rows {
 			if len(r.takes) == 0 {
@@ -152,7 +154,7 @@ func TestDNSMatrix(t *testing.T) {
 			// With a deleted token the answer is SERVFAIL, so that operators notice it.
 			// Reverse names still have no result, and the records of the zone itself
 			// need no permission.
-			a, want := m.dig(t, r.name, r.qtype), dns.RcodeServerFailure
+			a, want := m.Dig(t, r.name, r.qtype), dns.RcodeServerFailure
 			if r.qtype == dns.TypePTR || r.qtype == dns.TypeNS {
 				want = r.rcode
 			}
@@ -167,21 +169,21 @@ func TestDNSMatrix(t *testing.T) {
 // TestDNSTokenOfAClientIsForgotten checks that a client agent does not reuse the result
 // of a prepared query for another DNS token, or after the token was deleted.
 func TestDNSTokenOfAClientIsForgotten(t *testing.T) {
-	server := launchWithACLs(t, harness.Loopback(t), "-node=s")
-	if err := server.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
+	server := lab.LaunchWithACLs(t, harness.Loopback(t), "-node=s")
+	if err := server.Client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := server.client.PreparedQuery().Create(&api.PreparedQueryDefinition{Name: "q", Service: api.ServiceQuery{Service: "web"}}, nil); err != nil {
+	if _, _, err := server.Client.PreparedQuery().Create(&api.PreparedQueryDefinition{Name: "q", Service: api.ServiceQuery{Service: "web"}}, nil); err != nil {
 		t.Fatal(err)
 	}
-	reads := server.newToken(t, "reads", `service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }`)
-	poor := server.newToken(t, "poor", `node_prefix "" { policy = "read" }`)
-	client := &matrix{t: t, node: launch(t, harness.Loopback(t), rootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.addr, "-hcl", denyAll)}
+	reads := server.NewToken(t, "reads", `service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }`)
+	poor := server.NewToken(t, "poor", `node_prefix "" { policy = "read" }`)
+	client := &matrix{t: t, Real: lab.Launch(t, harness.Loopback(t), lab.RootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.Addr, "-hcl", lab.DenyAll)}
 	given := func(n int) func() bool {
-		return func() bool { return len(client.dig(t, "q.query.consul.", dns.TypeSRV).Answer) == n }
+		return func() bool { return len(client.Dig(t, "q.query.consul.", dns.TypeSRV).Answer) == n }
 	}
 	harness.Await(t, "the servers", func() bool {
-		list, _, err := client.client.Catalog().Service("web", "", nil)
+		list, _, err := client.Client.Catalog().Service("web", "", nil)
 		return err == nil && len(list) == 1
 	})
 	for _, gone := range []bool{false, true} {
@@ -199,7 +201,7 @@ func TestDNSTokenOfAClientIsForgotten(t *testing.T) {
 			}
 			continue
 		}
-		if _, err := server.client.ACL().TokenDelete(reads.AccessorID, nil); err != nil {
+		if _, err := server.Client.ACL().TokenDelete(reads.AccessorID, nil); err != nil {
 			t.Fatal(err)
 		}
 		harness.Await(t, "the end of the answer", given(0))

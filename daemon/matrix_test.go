@@ -29,6 +29,7 @@ import (
 	"consul.internal/store/fsm"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 	"consul.internal/test/zones"
 )
 
@@ -58,7 +59,7 @@ func (b *bearer) suffices(w aclmatrix.Alternatives) bool { return b.all || b.Suf
 
 // matrix is a server that denies by default, with one object of each kind as test data.
 type matrix struct {
-	*node
+	*lab.Real
 	t      *testing.T
 	url    string // where the requests of the rows go
 	clean  uint64 // index of the state in which the test data is complete
@@ -70,32 +71,32 @@ func newMatrix(t *testing.T, args ...string) *matrix {
 	t.Helper()
 	key := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
 	other := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("o", 32)))
-	args = append([]string{"-dev", "-ui", "-encrypt=" + key, "-hcl", rootedIn}, args...)
-	m := &matrix{t: t, node: launchAt(t, "ERROR", harness.Loopback(t), rootToken, args...)}
-	m.url = "http://" + m.addr + ":8500"
+	args = append([]string{"-dev", "-ui", "-encrypt=" + key, "-hcl", lab.RootedIn}, args...)
+	m := &matrix{t: t, Real: lab.LaunchAt(t, "ERROR", harness.Loopback(t), lab.RootToken, args...)}
+	m.url = "http://" + m.Addr + ":8500"
 	harness.Await(t, "the first token", func() bool {
-		_, _, err := m.client.ACL().TokenReadSelf(nil)
+		_, _, err := m.Client.ACL().TokenReadSelf(nil)
 		return err == nil
 	})
 	m.things = map[string]string{
-		"addr": m.addr, "root": rootToken, "key": key, "otherkey": other, "nobody": matrixNobody, "n1": matrixNode, "pem": publicKey(t),
+		"addr": m.Addr, "root": lab.RootToken, "key": key, "otherkey": other, "nobody": matrixNobody, "n1": matrixNode, "pem": publicKey(t),
 	}
 	m.makeAccess()
 	m.makeEnrolment()
 	m.reset()
-	if _, _, err := m.client.Event().Fire(&api.UserEvent{Name: "e"}, nil); err != nil {
+	if _, _, err := m.Client.Event().Fire(&api.UserEvent{Name: "e"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	harness.Await(t, "the event, and the agent's service in the catalog", func() bool {
-		events, _, err := m.client.Event().List("e", nil)
-		app, _, err2 := m.client.Catalog().Service("app", "", nil)
+		events, _, err := m.Client.Event().List("e", nil)
+		app, _, err2 := m.Client.Catalog().Service("app", "", nil)
 		return err == nil && err2 == nil && len(events) == 1 && len(app) == 1
 	})
 	return m
 }
 
 // created is good for methods that also return write metadata.
-func created[T any](v T, _ *api.WriteMeta, err error) func(*testing.T) T { return good(v, err) }
+func created[T any](v T, _ *api.WriteMeta, err error) func(*testing.T) T { return harness.Good(v, err) }
 
 // publicKey returns a new public key in PEM, escaped for a JSON string.
 func publicKey(t *testing.T) string {
@@ -114,7 +115,7 @@ func publicKey(t *testing.T) string {
 // makeAccess creates one object of each kind under /v1/acl.
 func (m *matrix) makeAccess() {
 	m.t.Helper()
-	c := m.client.ACL()
+	c := m.Client.ACL()
 	policy := created(c.PolicyCreate(&api.ACLPolicy{Name: "kept"}, nil))(m.t)
 	role := created(c.RoleCreate(&api.ACLRole{Name: "kept", Policies: []*api.ACLLink{{ID: policy.ID}}}, nil))(m.t)
 	token := created(c.TokenCreate(&api.ACLToken{Description: "kept", Policies: []*api.ACLLink{{ID: policy.ID}}}, nil))(m.t)
@@ -123,11 +124,11 @@ func (m *matrix) makeAccess() {
 		Config: map[string]any{"JWTValidationPubKeys": []string{pem}, "BoundIssuer": "i"}}, nil))(m.t)
 	rule := created(c.BindingRuleCreate(&api.ACLBindingRule{AuthMethod: method.Name, BindType: "service", BindName: "web"}, nil))(m.t)
 	var older struct{ ID string }
-	if _, err := m.client.Raw().Write("/v1/acl/create", map[string]string{"Name": "older"}, &older, nil); err != nil {
+	if _, err := m.Client.Raw().Write("/v1/acl/create", map[string]string{"Name": "older"}, &older, nil); err != nil {
 		m.t.Fatal(err)
 	}
 	blocked := created(c.TokenCreate(&api.ACLToken{Description: "blocked"}, nil))(m.t)
-	if _, err := m.client.Raw().Write("/v1/acl/block/"+blocked.AccessorID, nil, nil, nil); err != nil {
+	if _, err := m.Client.Raw().Write("/v1/acl/block/"+blocked.AccessorID, nil, nil, nil); err != nil {
 		m.t.Fatal(err)
 	}
 	for name, id := range map[string]string{
@@ -143,7 +144,7 @@ func (m *matrix) makeEnrolment() {
 	m.t.Helper()
 	for _, kind := range []string{trust.KindMachines, trust.KindInvitations} {
 		o := generic.Object{Kind: kind, Level: capability.Continuity, Name: "kept", Value: []byte(`{"Services": ["kept"]}`)}
-		mustSucceed(m.t, m.Store().ChangeObject(m.t.Context(), &fsm.ChangeObject{Object: o}))
+		harness.Must(m.t, m.Store.ChangeObject(m.t.Context(), &fsm.ChangeObject{Object: o}))
 	}
 }
 
@@ -152,13 +153,13 @@ func (m *matrix) makeEnrolment() {
 func (m *matrix) bearers(ways []aclmatrix.Alternatives) []*bearer {
 	m.t.Helper()
 	all := []*bearer{
-		{name: "management", secret: rootToken, all: true}, {name: "anonymous"},
-		{name: "no rules", secret: m.newToken(m.t, "nothing", "").SecretID},
+		{name: "management", secret: lab.RootToken, all: true}, {name: "anonymous"},
+		{name: "no rules", secret: m.NewToken(m.t, "nothing", "").SecretID},
 	}
 	order, grants := aclmatrix.Grants(matrixNames(), ways)
 	for i, name := range order {
 		g := grants[name]
-		all = append(all, &bearer{Grant: g, name: name, secret: m.newToken(m.t, fmt.Sprintf("matrix-%d", i), g.Rules).SecretID})
+		all = append(all, &bearer{Grant: g, name: name, secret: m.NewToken(m.t, fmt.Sprintf("matrix-%d", i), g.Rules).SecretID})
 	}
 	return all
 }
@@ -166,7 +167,7 @@ func (m *matrix) bearers(ways []aclmatrix.Alternatives) []*bearer {
 // ask performs an operation and fails the test on an error.
 func ask[Req, Resp any](m *matrix, op rpc.Method[Req, Resp], in *Req) *Resp {
 	m.t.Helper()
-	out, err := rpc.Call(m.t.Context(), m.Caller(), op, in)
+	out, err := rpc.Call(m.t.Context(), m.Caller, op, in)
 	if err != nil {
 		m.t.Fatalf("calling %s failed: %v", op.Name, err)
 	}
@@ -174,13 +175,13 @@ func ask[Req, Resp any](m *matrix, op rpc.Method[Req, Resp], in *Req) *Resp {
 }
 
 // root returns an rpc.Target with the management token.
-func (m *matrix) root() rpc.Target { return rpc.Target{Token: rootToken} }
+func (m *matrix) root() rpc.Target { return rpc.Target{Token: lab.RootToken} }
 
 // reset restores the test data that a request may have changed.
 func (m *matrix) reset() {
 	m.t.Helper()
 	m.resetAgent()
-	state := m.Store().State()
+	state := m.Store.State()
 	if m.clean != 0 && state.Index() == m.clean {
 		return
 	}
@@ -193,7 +194,7 @@ func (m *matrix) reset() {
 			}},
 	})
 	where := catalog.NodeCoordinate{Node: "n1", Coord: &catalog.Coordinate{Vec: make([]float64, 8), Error: 1.5}}
-	if err := store.UpdateCoordinates(m.t.Context(), m.Store(), []catalog.NodeCoordinate{where}); err != nil {
+	if err := store.UpdateCoordinates(m.t.Context(), m.Store, []catalog.NodeCoordinate{where}); err != nil {
 		m.t.Fatal(err)
 	}
 	for _, key := range []string{"k/a", "k/b"} {
@@ -231,23 +232,23 @@ func (m *matrix) reset() {
 			m.things["change-"+r.ID+"-"+r.Name] = fmt.Sprint(r.Number)
 		}
 	}
-	m.clean = m.Store().State().Index()
+	m.clean = m.Store.State().Index()
 }
 
 // resetQueries restores the prepared queries of the test data and deletes all others.
 func (m *matrix) resetQueries() {
 	m.t.Helper()
 	kept := map[string]bool{}
-	for name, q := range map[string]query.Query{"query": {Name: "q"}, "unnamed": {}, "tokened": {Token: rootToken}} {
+	for name, q := range map[string]query.Query{"query": {Name: "q"}, "unnamed": {}, "tokened": {Token: lab.RootToken}} {
 		q.Service.Service = "web"
 		op := rpc.QueryCreate
-		if _, old := m.Store().State().Queries().Get(nil, m.things[name]); old != nil {
+		if _, old := m.Store.State().Queries().Get(nil, m.things[name]); old != nil {
 			op, q.ID = rpc.QueryUpdate, old.ID
 		}
 		m.things[name] = ask(m, rpc.QueryApply, &rpc.QueryApplyRequest{Target: m.root(), Op: op, Query: &q}).ID
 		kept[m.things[name]] = true
 	}
-	_, all := m.Store().State().Queries().List(nil)
+	_, all := m.Store.State().Queries().List(nil)
 	for _, q := range all {
 		if !kept[q.ID] {
 			ask(m, rpc.QueryApply, &rpc.QueryApplyRequest{Target: m.root(), Op: rpc.QueryDelete, Query: q})
@@ -258,7 +259,7 @@ func (m *matrix) resetQueries() {
 // resetDrains leaves one drain, which covers no instance.
 func (m *matrix) resetDrains() {
 	m.t.Helper()
-	_, all := m.Store().State().Drains(nil)
+	_, all := m.Store.State().Drains(nil)
 	if len(all) == 0 {
 		ask(m, rpc.DrainStart, &rpc.DrainRequest{Target: m.root(), Order: catalog.DrainOrder{Zone: "none", For: catalog.MaxDrain}})
 		return
@@ -271,15 +272,15 @@ func (m *matrix) resetDrains() {
 // resetAgent restores the agent's own services and checks.
 func (m *matrix) resetAgent() {
 	m.t.Helper()
-	name, _ := m.Local().NameOf("app1")
-	if ttl, there := m.Local().Check("app-ttl"); name != "app" || !there || ttl.ServiceID != "app1" {
-		if err := m.client.Agent().ServiceRegister(&api.AgentServiceRegistration{ID: "app1", Name: "app", Check: &api.AgentServiceCheck{
+	name, _ := m.Local.NameOf("app1")
+	if ttl, there := m.Local.Check("app-ttl"); name != "app" || !there || ttl.ServiceID != "app1" {
+		if err := m.Client.Agent().ServiceRegister(&api.AgentServiceRegistration{ID: "app1", Name: "app", Check: &api.AgentServiceCheck{
 			CheckID: "app-ttl", TTL: "1h", Status: api.HealthPassing, DeregisterCriticalServiceAfter: "1h"}}); err != nil {
 			m.t.Fatal(err)
 		}
 	}
-	if ttl, there := m.Local().Check("node-ttl"); !there || ttl.ServiceID != "" {
-		if err := m.client.Agent().CheckRegister(&api.AgentCheckRegistration{Name: "node-ttl",
+	if ttl, there := m.Local.Check("node-ttl"); !there || ttl.ServiceID != "" {
+		if err := m.Client.Agent().CheckRegister(&api.AgentCheckRegistration{Name: "node-ttl",
 			AgentServiceCheck: api.AgentServiceCheck{TTL: "1h", Status: api.HealthPassing}}); err != nil {
 			m.t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"consul.internal/internal/warning"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // unknownField is close to no known name.
@@ -36,7 +37,7 @@ func TestWritesDoNoMoreThanAsked(t *testing.T) {
 	send := func(r httpRow, body, query string) *answer {
 		t.Helper()
 		r.body = body
-		return good(m.request(c, &r, &bearer{secret: rootToken}, query))(t)
+		return harness.Good(m.request(c, &r, &bearer{secret: lab.RootToken}, query))(t)
 	}
 	before := m.stored(c)
 	for _, name := range slices.Sorted(maps.Keys(writes)) {
@@ -108,7 +109,7 @@ func (m *matrix) declaredWrites() map[string]*declaredWrite {
 		}
 		return strings.TrimSpace(method + " " + rt.Path + " " + w.Suffix), w
 	}
-	for _, rt := range m.Routes() {
+	for _, rt := range m.HTTP.Routes() {
 		routes[rt.Path] = rt
 		mux.HandleFunc(rt.Path, func(http.ResponseWriter, *http.Request) {})
 		for _, method := range slices.DeleteFunc(slices.Clone(rt.Methods), func(m string) bool { return m == http.MethodGet }) {
@@ -120,13 +121,13 @@ func (m *matrix) declaredWrites() map[string]*declaredWrite {
 	}
 	for _, r := range readHTTPMatrix(m.t) {
 		if r.method != http.MethodGet {
-			req := good(http.NewRequestWithContext(m.t.Context(), r.method, "http://agent"+m.fill(r.path), nil))(m.t)
+			req := harness.Good(http.NewRequestWithContext(m.t.Context(), r.method, "http://agent"+m.fill(r.path), nil))(m.t)
 			_, pattern := mux.Handler(req)
 			name, _ := nameOf(routes[pattern], r.method, req.URL.Path)
 			writes[name].rows = append(writes[name].rows, r)
 		}
 	}
-	for _, l := range good(aclmatrix.Read("testdata/matrix/writes.txt", 3))(m.t) {
+	for _, l := range harness.Good(aclmatrix.Read("testdata/matrix/writes.txt", 3))(m.t) {
 		w := writes[l.Cells[0]]
 		if w == nil {
 			m.t.Fatalf("line %d of writes.txt: no route takes %s", l.Number, l.Cells[0])
@@ -181,7 +182,7 @@ func withObject(t *testing.T, body, path, name string) string {
 	var tree any
 	dec := json.NewDecoder(strings.NewReader(cmp.Or(body, "null")))
 	dec.UseNumber()
-	mustSucceed(t, dec.Decode(&tree))
+	harness.Must(t, dec.Decode(&tree))
 	var put func(v any, steps []string) any
 	put = func(v any, steps []string) any {
 		if len(steps) > 0 && steps[0] == "[]" {
@@ -202,7 +203,7 @@ func withObject(t *testing.T, body, path, name string) string {
 		return object
 	}
 	steps := strings.FieldsFunc(strings.ReplaceAll(path, "[]", ".[]"), func(r rune) bool { return r == '.' })
-	return string(good(json.Marshal(put(tree, steps)))(t))
+	return string(harness.Good(json.Marshal(put(tree, steps)))(t))
 }
 
 // stored returns what the requests of the matrix can change. It leaves out the server's own node, which the leader maintains.
@@ -213,7 +214,7 @@ func (m *matrix) stored(c *http.Client) string {
 		kv/?recurse session/list query event/list drains dns/zones dns/zones/corp.example/records dns/keys connect/intentions
 		config/service-defaults config/service-resolver config/proxy-defaults config/terminating-gateway config/ingress-gateway
 		acl/tokens acl/policies acl/roles acl/auth-methods acl/binding-rules acl/blocks operator/autopilot/configuration`) {
-		a := good(m.request(c, &httpRow{method: http.MethodGet, path: "/v1/" + path}, &bearer{secret: rootToken}, ""))(m.t)
+		a := harness.Good(m.request(c, &httpRow{method: http.MethodGet, path: "/v1/" + path}, &bearer{secret: lab.RootToken}, ""))(m.t)
 		if a.status != http.StatusOK {
 			m.t.Fatalf("GET %s: %d %s", path, a.status, a.body)
 		}

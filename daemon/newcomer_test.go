@@ -2,7 +2,6 @@ package daemon_test
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -10,21 +9,23 @@ import (
 	"time"
 
 	"consul.internal/model/query"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestNewServerDeniesNoDatacenter checks that a server with an empty disk does not say NXDOMAIN for a datacenter that is down (R1).
 func TestNewServerDeniesNoDatacenter(t *testing.T) {
 	t.Parallel()
-	withSites(t, "1s1 2s1 2s2 2s3 3s1", nil, func(s *sites) {
-		s.down("3s1", "2s3")
+	lab.WithSites(t, "1s1 2s1 2s2 2s3 3s1", nil, func(s *lab.Sites) {
+		s.Down("3s1", "2s3")
 		time.Sleep(time.Minute)
-		mustSucceed(s.t, os.RemoveAll(s.nodes["2s3"].dir))
-		s.up("2s3")
-		for i := 0; i < 50 && !s.t.Failed(); i++ {
+		harness.Must(s.T, os.RemoveAll(s.Nodes["2s3"].Dir()))
+		s.Up("2s3")
+		for i := 0; i < 50 && !s.T.Failed(); i++ {
 			time.Sleep(100 * time.Millisecond)
-			s.expect("while it joins", "2s3", "web.service.dc3", "SERVFAIL")
+			s.Expect("while it joins", "2s3", "web.service.dc3", "SERVFAIL")
 		}
-		s.expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
+		s.Expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
 	})
 }
 
@@ -37,45 +38,42 @@ func TestReturningServerDeniesNoDatacenter(t *testing.T) {
 }
 
 func returnAfterLeave(t *testing.T, joinsWAN bool, cutOff time.Duration) {
-	withSites(t, "1s1 2s1 2s2 2s3 3s1", nil, func(s *sites) {
-		s.place("3s1", "web", "10.3.0.1")
-		mustSucceed(s.t, s.leave(s.nodes["2s3"]))
-		s.down("3s1")
+	lab.WithSites(t, "1s1 2s1 2s2 2s3 3s1", nil, func(s *lab.Sites) {
+		s.Place("3s1", "web", "10.3.0.1")
+		harness.Must(s.T, s.Leave(s.Nodes["2s3"]))
+		s.Down("3s1")
 		time.Sleep(time.Minute)
-		if n := s.nodes["2s3"]; !joinsWAN {
-			n.args = slices.DeleteFunc(n.args, func(flag string) bool { return strings.Contains(flag, "-wan=") })
+		if n := s.Nodes["2s3"]; !joinsWAN {
+			n.Args = slices.DeleteFunc(n.Args, func(flag string) bool { return strings.Contains(flag, "-wan=") })
 		}
 		if cutOff > 0 {
-			s.sever("2s3", "")
+			s.Sever("2s3", "")
 		}
-		s.up("2s3")
+		s.Up("2s3")
 		<-time.After(cutOff)
-		s.mend("2s3", "")
-		for i := 0; i < 100 && !s.t.Failed(); i++ {
+		s.Mend("2s3", "")
+		for i := 0; i < 100 && !s.T.Failed(); i++ {
 			time.Sleep(100 * time.Millisecond)
-			if got, _ := s.ask("2s3", "web.service.any"); strings.HasPrefix(got, "NXDOMAIN") {
-				s.t.Errorf("while it joins, 2s3 answers %q", got)
+			if got, _ := s.Ask("2s3", "web.service.any"); strings.HasPrefix(got, "NXDOMAIN") {
+				s.T.Errorf("while it joins, 2s3 answers %q", got)
 			}
 		}
-		s.expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
+		s.Expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
 	})
 }
 
 // TestEmptyServerRefusesNoToken asks a server with an empty disk while no leader can send it the data. The one that has them must answer.
 func TestEmptyServerRefusesNoToken(t *testing.T) {
-	withPromotable(t, "1s1 1s2 1s3", promotable, func(s *sites) {
-		s.down("1s2", "1s3")
+	lab.WithPromotable(t, "1s1 1s2 1s3", lab.Promotable, func(s *lab.Sites) {
+		s.Down("1s2", "1s3")
 		time.Sleep(10 * time.Second)
-		mustSucceed(s.t, os.RemoveAll(s.nodes["1s3"].dir))
-		s.up("1s3")
+		harness.Must(s.T, os.RemoveAll(s.Nodes["1s3"].Dir()))
+		s.Up("1s3")
 		time.Sleep(10 * time.Second)
-		_, api, err := s.nodes["1s3"].d.Unbound(s.t.Context())
-		mustSucceed(s.t, err)
-		for path, want := range map[string]string{"/v1/acl/token/self": rootToken, "/v1/catalog/services": `"consul"`} {
-			w := httptest.NewRecorder()
-			api.ServeHTTP(w, httptest.NewRequestWithContext(s.t.Context(), http.MethodGet, "http://localhost"+path+"?stale&token="+rootToken, nil))
-			if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), want) {
-				s.t.Errorf("GET %s = %d %s, want 200 with %s", path, w.Code, w.Body, want)
+		for path, want := range map[string]string{"/v1/acl/token/self": lab.RootToken, "/v1/catalog/services": `"consul"`} {
+			status, body := s.Nodes["1s3"].Send("", "GET "+path+"?stale&token="+lab.RootToken)
+			if status != http.StatusOK || !strings.Contains(body, want) {
+				s.T.Errorf("GET %s = %d %s, want 200 with %s", path, status, body, want)
 			}
 		}
 	})
@@ -84,10 +82,10 @@ func TestEmptyServerRefusesNoToken(t *testing.T) {
 // TestCutOffServerDeniesNoQuery creates a prepared query while one server cannot hear of it (R1).
 func TestCutOffServerDeniesNoQuery(t *testing.T) {
 	t.Parallel()
-	withSites(t, "1s1 1s2 1s3", nil, func(s *sites) {
-		s.sever("1s3", "1")
+	lab.WithSites(t, "1s1 1s2 1s3", nil, func(s *lab.Sites) {
+		s.Sever("1s3", "1")
 		time.Sleep(10 * time.Second)
-		s.prepare("1s1", "later", query.Service{Service: "web"})
-		s.expect("cut off", "1s3", "later.query", "SERVFAIL")
+		s.Prepare("1s1", "later", query.Service{Service: "web"})
+		s.Expect("cut off", "1s3", "later.query", "SERVFAIL")
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestDNSOutlastsChecks checks that DNS answers for as long as anything runs that resolves host names, because the agent may be
@@ -12,7 +13,7 @@ import (
 func TestDNSOutlastsChecks(t *testing.T) {
 	for name, args := range map[string][]string{"client": nil, "server": {"-server", "-bootstrap-expect=1"}} {
 		t.Run(name, func(t *testing.T) {
-			n := launch(t, harness.Loopback(t), "", append(args, "-data-dir="+t.TempDir(), "-hcl=external_checks { enabled = true }")...)
+			n := lab.Launch(t, harness.Loopback(t), "", append(args, "-data-dir="+t.TempDir(), "-hcl=external_checks { enabled = true }")...)
 			order := n.OpenOrder()
 			for _, user := range []string{"pools", "agent", "checker"} { // retry_join, checks and external checks
 				if at := slices.Index(order, user); at < 0 || !slices.Contains(order[:at], "DNS server") {

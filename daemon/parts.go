@@ -35,7 +35,9 @@ type Parts struct {
 	DNS     *dnsserver.Server
 	HTTP    *httpapi.Server
 	Metrics *metrics.Registry
-	Primary func() string
+
+	Primary   func() string
+	HasLeader func() bool
 
 	// Only client agents have a Mirror of their own datacenter.
 	Mirror *view.Mirror
@@ -57,7 +59,7 @@ type Parts struct {
 func (d *Daemon) Parts() Parts {
 	return Parts{
 		Caller: d.caller, Local: d.local, Views: d.views.all, Pools: d.pools, Tokens: d.tokens, Guard: d.guard, Leaves: d.leaves,
-		TLS: d.tls, DNS: d.dns, HTTP: d.http, Metrics: d.opts.Metrics, Primary: d.primary, Mirror: d.views.names,
+		TLS: d.tls, DNS: d.dns, HTTP: d.http, Metrics: d.opts.Metrics, Primary: d.primary, HasLeader: d.hasLeader(), Mirror: d.views.names,
 		Store: d.store, Operations: d.srv, Feed: d.views.feed, Paths: d.paths, FederationProblems: d.federationProblems,
 		Keeper: d.keeper, Root: d.root, EnrolmentStatus: d.enrolmentStatus,
 	}

@@ -12,15 +12,16 @@ import (
 	"testing"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestPrometheusScrapes checks that a real Prometheus can scrape the agent's metrics.
 // It does not test discovery, because Debian builds Prometheus without consul_sd.
 func TestPrometheusScrapes(t *testing.T) {
 	harness.Need(t, "prometheus")
-	n := start(t, harness.Loopback(t), "-dev")
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
 	dir := t.TempDir()
-	conf := write(t, filepath.Join(dir, "prometheus.yml"), fmt.Sprintf(`
+	conf := harness.Write(t, filepath.Join(dir, "prometheus.yml"), fmt.Sprintf(`
 scrape_configs:
   - job_name: agent
     scrape_interval: 1s
@@ -28,8 +29,8 @@ scrape_configs:
     params: {format: [prometheus]}
     static_configs:
       - targets: ["%s:8500"]
-`, n.addr))
-	l, err := net.Listen("tcp", n.addr+":0")
+`, n.Addr))
+	l, err := net.Listen("tcp", n.Addr+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

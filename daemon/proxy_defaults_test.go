@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/agent"
@@ -12,6 +11,7 @@ import (
 	"consul.internal/model/configentry"
 	"consul.internal/model/definition"
 	"consul.internal/rpc"
+	"consul.internal/test/lab"
 )
 
 // TestProxyFollowsDefaults checks what the agent and the catalog show of a proxy while its defaults
@@ -19,16 +19,16 @@ import (
 func TestProxyFollowsDefaults(t *testing.T) {
 	t.Parallel()
 	const secret, acls = "aaaaaaaa-0000-0000-0000-00000000000a", `-hcl=acl { enabled = true default_policy = "deny" }`
-	synctest.Test(t, func(t *testing.T) {
-		c, root := newCluster(t), rpc.Target{Token: secret}
-		s1 := c.add(spec{key: "s1", server: true, expect: 1, flags: []string{acls, fmt.Sprintf(`-hcl=acl { tokens { initial_management = %q } }`, secret)}})
-		c1 := c.add(spec{key: "c1", join: []string{"s1"}, flags: []string{acls}})
-		c.check(c.start(s1), c.start(c1))
+	lab.Bubble(t, func(t *testing.T) {
+		c, root := lab.NewCluster(t), rpc.Target{Token: secret}
+		s1 := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1, Flags: []string{acls, fmt.Sprintf(`-hcl=acl { tokens { initial_management = %q } }`, secret)}})
+		c1 := c.Add(lab.Spec{Key: "c1", Join: []string{"s1"}, Flags: []string{acls}})
+		c.Must(c.Start(s1), c.Start(c1))
 		write := func(text string) {
 			e, err := configentry.DecodeJSON([]byte(text))
-			c.check(err)
-			c.succeed(text, func() error {
-				_, err := rpc.Call(t.Context(), s1.d.Caller(), rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: root, Put: e})
+			c.Must(err)
+			succeed(c, text, func() error {
+				_, err := rpc.Call(t.Context(), s1.Caller, rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: root, Put: e})
 				return err
 			})
 			time.Sleep(5 * time.Second)
@@ -36,15 +36,15 @@ func TestProxyFollowsDefaults(t *testing.T) {
 		register := func(upstream string) {
 			def, err := definition.DecodeService(strings.NewReader(fmt.Sprintf(`{"Kind":"connect-proxy","Name":"p","Port":1,"Token":%q,
 				"Proxy":{"DestinationServiceName":"web","Config":{"a":"own"},"Upstreams":[{"DestinationName":%q,"LocalBindPort":2}]}}`, secret, upstream)))
-			c.check(err)
-			c.check(c1.d.Local().RegisterService(t.Context(), def, agent.RegisterOptions{}))
+			c.Must(err)
+			c.Must(c1.Local.RegisterService(t.Context(), def, agent.RegisterOptions{}))
 		}
 		expect := func(want string) (hash string, index uint64) {
 			t.Helper()
-			info, errAgent := c1.d.Local().Service("p")
-			node, errCatalog := rpc.Call(t.Context(), s1.d.Caller(), rpc.CatalogNode,
-				&rpc.NodeRequest{Node: c1.d.Local().Node().Name, ReadOptions: rpc.ReadOptions{Target: root}})
-			c.check(errAgent, errCatalog)
+			info, errAgent := c1.Local.Service("p")
+			node, errCatalog := rpc.Call(t.Context(), s1.Caller, rpc.CatalogNode,
+				&rpc.NodeRequest{Node: c1.Local.Node().Name, ReadOptions: rpc.ReadOptions{Target: root}})
+			c.Must(errAgent, errCatalog)
 			for where, p := range map[string]catalog.Proxy{"agent": catalog.Proxy(*info.Proxy), "catalog": node.Services[0].Proxy} {
 				if got := fmt.Sprint(p.Config, catalog.Objects(p.Upstreams)[0].Child("Config")); got != want {
 					t.Errorf("the %s has %s, want %s", where, got, want)
@@ -68,8 +68,8 @@ func TestProxyFollowsDefaults(t *testing.T) {
 			t.Error("the content hash has not changed")
 		}
 		register("DB.1")
-		c1.args = append(c1.args, fmt.Sprintf(`-hcl=acl { tokens { agent = %q } }`, secret)) // to compare with the catalog
-		c.check(c.kill(c1), c.start(c1))
+		c1.Args = append(c1.Args, fmt.Sprintf(`-hcl=acl { tokens { agent = %q } }`, secret)) // to compare with the catalog
+		c.Must(c.Kill(c1), c.Start(c1))
 		time.Sleep(3 * time.Minute)
 		if _, index := expect(merged); index != written {
 			t.Error("a repeated registration or a restart has rewritten the proxy in the catalog")

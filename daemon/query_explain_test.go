@@ -10,18 +10,19 @@ import (
 
 	"consul.internal/dnsserver"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestQueryExplained checks the reasons for the answer to a prepared query, and for the refusal
 // of a misspelt one.
 func TestQueryExplained(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	n.external(t, "n1", "web", api.HealthPassing, "a")
-	n.external(t, "n2", "web", api.HealthWarning, "a")
-	n.external(t, "n3", "web", api.HealthCritical, "a")
-	n.external(t, "n4", "web", api.HealthPassing, "b")
-	n.external(t, "n5", "web", api.HealthPassing, "c")
-	id, _, err := n.client.PreparedQuery().Create(&api.PreparedQueryDefinition{
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	n.External(t, "n1", "web", api.HealthPassing, "a")
+	n.External(t, "n2", "web", api.HealthWarning, "a")
+	n.External(t, "n3", "web", api.HealthCritical, "a")
+	n.External(t, "n4", "web", api.HealthPassing, "b")
+	n.External(t, "n5", "web", api.HealthPassing, "c")
+	id, _, err := n.Client.PreparedQuery().Create(&api.PreparedQueryDefinition{
 		Name: "q", Service: api.ServiceQuery{Service: "web", Tags: []string{"!b", "a"}, OnlyPassing: true},
 	}, nil)
 	if err != nil {
@@ -33,7 +34,7 @@ func TestQueryExplained(t *testing.T) {
 		"other": {"no prepared query"},
 	} {
 		var e dnsserver.Explanation
-		if _, err := n.client.Raw().Query("/v1/internal/dns/explain/"+name+".query.consul/SRV", &e, nil); err != nil {
+		if _, err := n.Client.Raw().Query("/v1/internal/dns/explain/"+name+".query.consul/SRV", &e, nil); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range reasons {
@@ -47,7 +48,7 @@ func TestQueryExplained(t *testing.T) {
 		`{"Service":{"servce":"web"}}`:                `unknown field "servce" in Service; the nearest known field is "Service"`,
 		`{"Session":"","Service":{"ServiceMeta":{}}}`: "to query)",
 	} {
-		if _, err := n.client.Raw().Write("/v1/query/"+id, json.RawMessage(body), nil, nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := n.Client.Raw().Write("/v1/query/"+id, json.RawMessage(body), nil, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("writing the query %s = %v, want an error with %q", body, err, want)
 		}
 	}

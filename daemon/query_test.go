@@ -6,20 +6,22 @@ import (
 	"slices"
 	"testing"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestQueryOfficialClient creates, changes, executes and deletes a prepared query with
 // the official client, and resolves it in DNS. The query must survive a restart.
 func TestQueryOfficialClient(t *testing.T) {
 	addr, dir := harness.Loopback(t), t.TempDir()
-	n := start(t, addr, "-server", "-bootstrap-expect=1", "-data-dir="+dir)
-	n.external(t, "n1", "web", api.HealthPassing, "a")
-	n.external(t, "n2", "web", api.HealthWarning, "b")
-	n.external(t, "n3", "web", api.HealthCritical, "b")
-	queries := n.client.PreparedQuery()
+	n := lab.StartReal(t, addr, "-server", "-bootstrap-expect=1", "-data-dir="+dir)
+	n.External(t, "n1", "web", api.HealthPassing, "a")
+	n.External(t, "n2", "web", api.HealthWarning, "b")
+	n.External(t, "n3", "web", api.HealthCritical, "b")
+	queries := n.Client.PreparedQuery()
 
 	id, _, err := queries.Create(&api.PreparedQueryDefinition{
 		Name: "Web-B", Service: api.ServiceQuery{Service: "web", Tags: []string{"b", "!a"}}, DNS: api.QueryDNSOptions{TTL: "7s"},
@@ -37,7 +39,7 @@ func TestQueryOfficialClient(t *testing.T) {
 			t.Errorf("execute %s: %+v, %v", name, res, err)
 		}
 	}
-	answer := n.dig(t, "web-b.query.consul.", dns.TypeSRV)
+	answer := n.Dig(t, "web-b.query.consul.", dns.TypeSRV)
 	if len(answer.Answer) != 1 || answer.Answer[0].(*dns.SRV).Target != "n2.node.dc1.consul." || answer.Answer[0].Header().Ttl != 7 {
 		t.Errorf("in DNS: %v", answer)
 	}
@@ -45,10 +47,10 @@ func TestQueryOfficialClient(t *testing.T) {
 	if _, err := queries.Update(got[0], nil); err != nil {
 		t.Fatal(err)
 	}
-	if r := n.dig(t, "renamed.query.dc1.consul.", dns.TypeA); r.Rcode != dns.RcodeNameError {
+	if r := n.Dig(t, "renamed.query.dc1.consul.", dns.TypeA); r.Rcode != dns.RcodeNameError {
 		t.Errorf("only passing: %v", r)
 	}
-	if r := n.dig(t, "web-b.query.consul.", dns.TypeA); r.Rcode != dns.RcodeNameError {
+	if r := n.Dig(t, "web-b.query.consul.", dns.TypeA); r.Rcode != dns.RcodeNameError {
 		t.Errorf("the old name: %v", r)
 	}
 	_, _, err = queries.Create(&api.PreparedQueryDefinition{
@@ -58,7 +60,7 @@ func TestQueryOfficialClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := n.dig(t, "any-web.query.consul.", dns.TypeA); len(r.Answer) != 1 { // n1 and n2 have the same address
+	if r := n.Dig(t, "any-web.query.consul.", dns.TypeA); len(r.Answer) != 1 { // n1 and n2 have the same address
 		t.Errorf("template: %v", r)
 	}
 	if list, _, err := queries.List(nil); err != nil || len(list) != 2 {
@@ -68,8 +70,8 @@ func TestQueryOfficialClient(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	n = start(t, addr, "-server", "-bootstrap-expect=1", "-data-dir="+dir)
-	queries = n.client.PreparedQuery()
+	n = lab.StartReal(t, addr, "-server", "-bootstrap-expect=1", "-data-dir="+dir)
+	queries = n.Client.PreparedQuery()
 	if list, _, err := queries.List(nil); err != nil || len(list) != 2 {
 		t.Errorf("list after a restart: %v, %v", list, err)
 	}

@@ -9,13 +9,14 @@ import (
 
 	"consul.internal/internal/warning"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // shown sends "METHOD PATH BODY", and returns the status, the warnings and the body of the reply as one text.
-func (n *node) shown(t *testing.T, token, request string) string {
+func shown(n *lab.Real, t *testing.T, token, request string) string {
 	t.Helper()
 	parts := append(strings.SplitN(request, " ", 3), "")
-	r, err := http.NewRequestWithContext(t.Context(), parts[0], "http://"+n.addr+":8500/v1/"+parts[1], strings.NewReader(parts[2]))
+	r, err := http.NewRequestWithContext(t.Context(), parts[0], "http://"+n.Addr+":8500/v1/"+parts[1], strings.NewReader(parts[2]))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,8 +35,8 @@ func (n *node) shown(t *testing.T, token, request string) string {
 
 // TestTextsQuoteOnlyWhatMayBeRead sends each request with a token that may read nothing named "secret", and with one that may.
 func TestTextsQuoteOnlyWhatMayBeRead(t *testing.T) {
-	n := launchWithACLs(t, harness.Loopback(t), "-hcl", `acl { tokens { dns = "`+rootToken+`" } }`)
-	limited := n.newToken(t, "limited", `operator = "write" agent_prefix "" { policy = "read" } node "n" { policy = "read" }
+	n := lab.LaunchWithACLs(t, harness.Loopback(t), "-hcl", `acl { tokens { dns = "`+lab.RootToken+`" } }`)
+	limited := n.NewToken(t, "limited", `operator = "write" agent_prefix "" { policy = "read" } node "n" { policy = "read" }
 		service_prefix "web" { policy = "write" } dns_zone "open.example" { policy = "read" }`).SecretID
 	policy := func(name, to string) string {
 		return fmt.Sprintf(`PUT config {"Kind":"traffic-policy","Name":%q,"Split":[{"Weight":1,%s}]}`, name, to)
@@ -61,7 +62,7 @@ func TestTextsQuoteOnlyWhatMayBeRead(t *testing.T) {
 		record("corp.example", "secret", "ALIAS", "web.service.consul"), record("corp.example", "note", "TXT", "secret"),
 		record("open.example", "note", "CNAME", "note.corp.example."), record("open.example", "web", "CNAME", "web6.service.consul."),
 	} {
-		if got := n.shown(t, rootToken, request); !strings.HasPrefix(got, "200 ") {
+		if got := shown(n, t, lab.RootToken, request); !strings.HasPrefix(got, "200 ") {
 			t.Fatalf("request %s = %s, want 200", request, got)
 		}
 	}
@@ -79,12 +80,12 @@ func TestTextsQuoteOnlyWhatMayBeRead(t *testing.T) {
 		{"", `GET internal/dns/explain?name=note.open.example&type=TXT`, "The answer is left out"},
 		{"", `GET internal/dns/explain?name=web.open.example`, "The answer is left out"},
 	} {
-		for _, token := range []string{limited, rootToken} {
+		for _, token := range []string{limited, lab.RootToken} {
 			if c.before != "" {
-				n.shown(t, rootToken, c.before)
+				shown(n, t, lab.RootToken, c.before)
 			}
-			got := n.shown(t, token, c.request)
-			if strings.Contains(got, "secret") != (token == rootToken) || (token == limited && !strings.Contains(got, c.want)) {
+			got := shown(n, t, token, c.request)
+			if strings.Contains(got, "secret") != (token == lab.RootToken) || (token == limited && !strings.Contains(got, c.want)) {
 				t.Errorf("%s, limited %v: %s; want %q", c.request, token == limited, got, c.want)
 			}
 		}

@@ -13,21 +13,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"consul.internal/internal/tlsx"
 	"consul.internal/test/harness"
-	"github.com/miekg/dns"
+	"consul.internal/test/lab"
 )
 
 // TestReloadClosesHTTPSAndDNS checks that verify_incoming ends the connections of clients
 // without a certificate, after the answer to the request for the reload.
 func TestReloadClosesHTTPSAndDNS(t *testing.T) {
 	dir, addr := t.TempDir(), harness.Loopback(t)
-	ca, caPEM := authority(t)
-	mint(t, dir, ca, tlsx.Server, "dc1", addr)
+	ca, caPEM := lab.Authority(t)
+	lab.Mint(t, dir, ca, tlsx.Server, "dc1", addr)
 	text := fmt.Sprintf(`ports { https = 8501 dns_tls = 8853 } tls { defaults { ca_file = %q cert_file = %q key_file = %q } }`,
-		write(t, filepath.Join(dir, "ca.pem"), string(caPEM)), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
-	file := write(t, filepath.Join(dir, "more.hcl"), "")
-	start(t, addr, "-dev", "-hcl="+text, "-config-file="+file)
+		harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM)), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
+	file := harness.Write(t, filepath.Join(dir, "more.hcl"), "")
+	lab.StartReal(t, addr, "-dev", "-hcl="+text, "-config-file="+file)
 	cfg := &tls.Config{RootCAs: x509.NewCertPool()}
 	cfg.RootCAs.AppendCertsFromPEM(caPEM)
 	resolver := &dns.Client{Net: "tcp-tls", TLSConfig: cfg, Timeout: 30 * time.Second}
@@ -61,7 +63,7 @@ func TestReloadClosesHTTPSAndDNS(t *testing.T) {
 	if err = errors.Join(err, query()); err != nil {
 		t.Fatal(err)
 	}
-	write(t, file, `tls { https { verify_incoming = true } } raft_trailing_logs = 7`)
+	harness.Write(t, file, `tls { https { verify_incoming = true } } raft_trailing_logs = 7`)
 	if got, err := request(one, "PUT", "agent/reload"); err != nil || got != `{"Changed":["tls.https.verify_incoming"],"NeedRestart":["raft_trailing_logs"]}` {
 		t.Errorf("the answer is %s, %v", got, err)
 	}
@@ -81,20 +83,20 @@ func TestReloadClosesHTTPSAndDNS(t *testing.T) {
 // removed while a member lacks the new one.
 func TestReloadGossipEncryption(t *testing.T) {
 	const old, next = "AAECAwQFBgcICQoLDA0ODw==", "HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8="
-	file := write(t, filepath.Join(t.TempDir(), "gossip.hcl"), "")
-	n := start(t, harness.Loopback(t), "-dev", "-encrypt="+old, "-config-file="+file)
-	client := launchPlain(t, harness.Loopback(t), "-node=plain", "-data-dir="+t.TempDir())
-	remote := launchPlain(t, harness.Loopback(t), "-dev", "-node=remote", "-datacenter=dc2")
-	agent, operator := n.client.Agent(), n.client.Operator()
+	file := harness.Write(t, filepath.Join(t.TempDir(), "gossip.hcl"), "")
+	n := lab.StartReal(t, harness.Loopback(t), "-dev", "-encrypt="+old, "-config-file="+file)
+	client := lab.Launch(t, harness.Loopback(t), "", "-node=plain", "-data-dir="+t.TempDir())
+	remote := lab.Launch(t, harness.Loopback(t), "", "-dev", "-node=remote", "-datacenter=dc2")
+	agent, operator := n.Client.Agent(), n.Client.Operator()
 	if err := errors.Join(operator.KeyringInstall(next, nil), operator.KeyringUse(next, nil)); err != nil {
 		t.Fatal(err)
 	}
 	for _, verify := range []bool{false, true, false} {
-		write(t, file, fmt.Sprintf("encrypt_verify_incoming = %v encrypt_verify_outgoing = %[1]v", verify))
+		harness.Write(t, file, fmt.Sprintf("encrypt_verify_incoming = %v encrypt_verify_outgoing = %[1]v", verify))
 		if err := agent.Reload(); err != nil {
 			t.Fatal(err)
 		}
-		if lan, wan := agent.Join(client.addr, false), agent.Join(remote.addr, true); (lan != nil) != verify || (wan != nil) != verify {
+		if lan, wan := agent.Join(client.Addr, false), agent.Join(remote.Addr, true); (lan != nil) != verify || (wan != nil) != verify {
 			t.Errorf("joining agents without a key, verify = %v: LAN %v, WAN %v", verify, lan, wan)
 		}
 		if self, err := agent.Self(); err != nil || self["DebugConfig"]["GossipVerifyIncoming"] != verify {

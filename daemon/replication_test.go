@@ -2,8 +2,9 @@ package daemon_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"consul.internal/test/lab"
 )
 
 // TestAutopilotBlock checks that the settings of a file take effect: the new server votes
@@ -22,8 +23,8 @@ await 1s peers s1 == s1 voter | s2 voter | s3 voter
 await 8s peers s1: within 8s
 await 1s peers s1: within 1s
 `
-	synctest.Test(t, func(t *testing.T) {
-		if got := (&script{c: newCluster(t)}).play(text); got != text {
+	lab.Bubble(t, func(t *testing.T) {
+		if got := (&script{c: lab.NewCluster(t)}).play(text); got != text {
 			t.Error(diff(text, got))
 		}
 	})
@@ -33,17 +34,17 @@ await 1s peers s1: within 1s
 // second, however long it was down.
 func TestReturningServerCatchesUp(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+	lab.Bubble(t, func(t *testing.T) {
+		c := lab.NewCluster(t)
 		s := &script{c: c}
 		s.play("server s1 expect=3 join=s1\nserver s2 join=s1\nserver s3 join=s1\nstart s1 s2 s3\nadvance 20s\n----\n")
 		for _, down := range []string{"23s", "27s"} {
 			s.play("kill s3\nadvance " + down + "\nregister s1 web" + down + " 80\nstart s3\n----\n")
-			want := c.leader().d.Store().Index()
+			want := c.Leader().Store.Index()
 			time.Sleep(time.Second)
-			for _, n := range c.running(true) {
-				if got := n.d.Store().Index(); got < want {
-					t.Errorf("down for %s: %s is at index %d, the leader was at %d", down, n.name, got, want)
+			for _, n := range c.Running(true) {
+				if got := n.Store.Index(); got < want {
+					t.Errorf("down for %s: %s is at index %d, the leader was at %d", down, n.Name, got, want)
 				}
 			}
 		}

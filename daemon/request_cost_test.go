@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/shape"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 const (
@@ -22,16 +23,16 @@ const (
 
 // costAgent is a server with ACLs and web pages.
 type costAgent struct {
-	*node
+	*lab.Real
 	t    *testing.T
 	free int // the fixed amount
 }
 
 func newCostAgent(t *testing.T, free int) costAgent {
-	n := launchAt(t, "ERROR", harness.Loopback(t), costToken, "-server", "-bootstrap", "-ui", "-data-dir="+t.TempDir(), "-hcl",
+	n := lab.LaunchAt(t, "ERROR", harness.Loopback(t), costToken, "-server", "-bootstrap", "-ui", "-data-dir="+t.TempDir(), "-hcl",
 		`acl { enabled = true default_policy = "deny" tokens { initial_management = "`+costToken+`" agent = "`+costToken+`" } }`)
 	harness.Await(t, "the management token", func() bool {
-		_, _, err := n.client.ACL().TokenReadSelf(nil)
+		_, _, err := n.Client.ACL().TokenReadSelf(nil)
 		return err == nil
 	})
 	return costAgent{n, t, free}
@@ -40,7 +41,7 @@ func newCostAgent(t *testing.T, free int) costAgent {
 // send returns the status and the reply of a request, and the bytes that the process allocated for it.
 func (a costAgent) send(token, method, target, body string) (status int, reply string, cost int) {
 	a.t.Helper()
-	req, err := http.NewRequestWithContext(a.t.Context(), method, "http://"+a.addr+":8500"+target, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(a.t.Context(), method, "http://"+a.Addr+":8500"+target, strings.NewReader(body))
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -108,7 +109,7 @@ func TestEveryRouteLimitsItsInput(t *testing.T) {
 		"filter=Node+matches+`" + strings.Repeat("a{1000}", 3000) + "`",
 		strings.Repeat("a&", 9000),
 	}
-	for _, rt := range a.Routes() {
+	for _, rt := range a.HTTP.Routes() {
 		path := strings.Replace(rt.Path, "{item}", "x", 1)
 		if strings.HasSuffix(path, "/") {
 			path += "x"

@@ -3,47 +3,39 @@ package daemon_test
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/rpc"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestDatacenterIsKnownAfterRestart checks that a restarted server knows a datacenter that is down,
 // and calls it when it is back.
 func TestDatacenterIsKnownAfterRestart(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		s1 := c.add(spec{key: "s1", server: true, expect: 1, flags: []string{"-datacenter=dc1"}})
-		s2 := c.add(spec{key: "s2", server: true, expect: 1, flags: []string{"-datacenter=dc2"}})
-		s2.args = append(s2.args, "-retry-join-wan="+s1.ip)
-		mustSucceed(t, c.start(s1), c.start(s2))
+	lab.Bubble(t, func(t *testing.T) {
+		c := lab.NewCluster(t)
+		s1 := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1, Flags: []string{"-datacenter=dc1"}})
+		s2 := c.Add(lab.Spec{Key: "s2", Server: true, Expect: 1, Flags: []string{"-datacenter=dc2"}})
+		s2.Args = append(s2.Args, "-retry-join-wan="+s1.IP)
+		harness.Must(t, c.Start(s1), c.Start(s2))
 		time.Sleep(10 * time.Second)
-		mustSucceed(t, c.kill(s2))
+		harness.Must(t, c.Kill(s2))
 		time.Sleep(3 * time.Minute)
-		mustSucceed(t, c.stop(s1), c.start(s1))
-		if got := s1.d.Datacenters(); !slices.Equal(got, []string{"dc1", "dc2"}) {
+		harness.Must(t, c.Stop(s1), c.Start(s1))
+		if got := s1.Datacenters(); !slices.Equal(got, []string{"dc1", "dc2"}) {
 			t.Errorf("datacenters after the restart: %v", got)
 		}
 		time.Sleep(3 * time.Minute)
-		s2.args = s2.args[:len(s2.args)-1]
-		mustSucceed(t, c.start(s2))
-		if !c.await(time.Minute, func() bool {
+		s2.Args = s2.Args[:len(s2.Args)-1]
+		harness.Must(t, c.Start(s2))
+		if !c.Await(time.Minute, func() bool {
 			in := &rpc.ConfigListRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc2"}}}
-			_, err := rpc.Call(t.Context(), s1.d.Caller(), rpc.ConfigList, in)
+			_, err := rpc.Call(t.Context(), s1.Caller, rpc.ConfigList, in)
 			return err == nil
 		}) {
 			t.Error("dc2 is not found again")
 		}
 	})
-}
-
-func mustSucceed(t *testing.T, errs ...error) {
-	t.Helper()
-	for _, err := range errs {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 }

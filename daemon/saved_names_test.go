@@ -2,12 +2,12 @@ package daemon_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/agent"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
+	"consul.internal/test/lab"
 	"consul.internal/view"
 )
 
@@ -15,14 +15,14 @@ import (
 // reload, the loss of its server and a restart.
 func TestSavedNamesSurviveAReload(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		s1, c1 := c.add(spec{key: "s1", server: true, expect: 1}), c.add(spec{key: "c1", join: []string{"s1"}})
-		c.check(c.start(s1), c.start(c1))
+	lab.Bubble(t, func(t *testing.T) {
+		c := lab.NewCluster(t)
+		s1, c1 := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1}), c.Add(lab.Spec{Key: "c1", Join: []string{"s1"}})
+		c.Must(c.Start(s1), c.Start(c1))
 		time.Sleep(5 * time.Second)
-		c.check(c1.d.Local().RegisterService(t.Context(), &definition.Service{Name: "db", Connect: definition.Connect{Native: true}}, agent.RegisterOptions{}))
+		c.Must(c1.Local.RegisterService(t.Context(), &definition.Service{Name: "db", Connect: definition.Connect{Native: true}}, agent.RegisterOptions{}))
 		knows := func(when string) {
-			names := c1.d.AllViews()
+			names := c1.Views
 			if svc, _, err := names.Service(t.Context(), "", "db"); svc == nil {
 				t.Errorf("the service is missing %s: %v", when, err)
 			}
@@ -38,7 +38,7 @@ func TestSavedNamesSurviveAReload(t *testing.T) {
 			}
 		}
 		knows("after the registration")
-		c.check(c1.d.ReloadUnchanged(), c.kill(s1), c.stop(c1), c.start(c1))
+		c.Must(c1.Reload(c1.Settings), c.Kill(s1), c.Stop(c1), c.Start(c1))
 		knows("after the restart")
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/model/ca"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestNoSecretsShown gives an agent a marked secret under every key that takes one,
@@ -30,7 +31,7 @@ func TestNoSecretsShown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := write(t, filepath.Join(dir, "a.hcl"), fmt.Sprintf(`
+	config := harness.Write(t, filepath.Join(dir, "a.hcl"), fmt.Sprintf(`
 log_level = "TRACE"
 encrypt   = %q
 acl {
@@ -63,10 +64,10 @@ audit {
   sink "file" { type = "file" path = %q rotate_bytes = 1000000 }
 }
 `, key, management, secret(2), secret(3), secret(4), secret(5), secret(6), secret(7), secret(8), secret(9), caKey, secret(10), filepath.Join(dir, "audit.json")))
-	p := spawn(t, bin, addr, dir, "-config-file="+config)
-	p.client.AddHeader("X-Consul-Token", management)
+	p := lab.Spawn(t, bin, addr, dir, "-config-file="+config)
+	p.Client.AddHeader("X-Consul-Token", management)
 	harness.Await(t, "an agent that accepts its management token", func() bool {
-		_, err := p.register("ext")
+		_, err := p.Register("ext")
 		return err == nil
 	})
 	said := map[string]string{}
@@ -116,7 +117,7 @@ audit {
 	ask(http.MethodPut, "/v1/acl/login", "", `{"AuthMethod": "none", "BearerToken": "`+secret(13)+`"}`)
 	ask(http.MethodPut, "/v1/dns/zones/corp.example", management, "")
 	var tsig struct{ Secret string }
-	if _, err := p.client.Raw().Write("/v1/dns/keys/k", map[string]string{"Zone": "corp.example"}, &tsig, nil); err != nil {
+	if _, err := p.Client.Raw().Write("/v1/dns/keys/k", map[string]string{"Zone": "corp.example"}, &tsig, nil); err != nil {
 		t.Fatal(err)
 	}
 	ask(http.MethodGet, "/v1/dns/keys", management, "")

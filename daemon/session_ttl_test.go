@@ -5,8 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestSessionTTLMin checks that session_ttl_min of the servers applies to all requests,
@@ -15,13 +17,13 @@ import (
 func TestSessionTTLMin(t *testing.T) {
 	dir, addr := t.TempDir(), harness.Loopback(t)
 	args := []string{"-server", "-bootstrap", "-data-dir=" + filepath.Join(dir, "s")}
-	server := start(t, addr, append(args, `-hcl=session_ttl_min = "3s"`)...)
-	client := launchPlain(t, harness.Loopback(t), "-node=client", "-data-dir="+filepath.Join(dir, "c"), "-retry-join="+addr, `-hcl=session_ttl_min = "1h"`)
-	create := func(n *node, ttl string) (string, error) {
-		id, _, err := n.client.Session().CreateNoChecks(&api.SessionEntry{Node: "node-a", TTL: ttl}, nil)
+	server := lab.StartReal(t, addr, append(args, `-hcl=session_ttl_min = "3s"`)...)
+	client := lab.Launch(t, harness.Loopback(t), "", "-node=client", "-data-dir="+filepath.Join(dir, "c"), "-retry-join="+addr, `-hcl=session_ttl_min = "1h"`)
+	create := func(n *lab.Real, ttl string) (string, error) {
+		id, _, err := n.Client.Session().CreateNoChecks(&api.SessionEntry{Node: "node-a", TTL: ttl}, nil)
 		return id, err
 	}
-	refused := func(n *node, ttl, least string) {
+	refused := func(n *lab.Real, ttl, least string) {
 		t.Helper()
 		if _, err := create(n, ttl); err == nil || !strings.Contains(err.Error(), "must be between ["+least+"=24h0m0s]") {
 			t.Errorf("a TTL of %s with the minimum %s: %v", ttl, least, err)
@@ -41,8 +43,8 @@ func TestSessionTTLMin(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	server = start(t, addr, append(args, `-hcl=session_ttl_min = "1m"`)...)
-	if s, _, err := server.client.Session().Renew(id, nil); err != nil || s == nil || s.TTL != "30s" {
+	server = lab.StartReal(t, addr, append(args, `-hcl=session_ttl_min = "1m"`)...)
+	if s, _, err := server.Client.Session().Renew(id, nil); err != nil || s == nil || s.TTL != "30s" {
 		t.Errorf("the session from before the restart: %+v, %v", s, err)
 	}
 	refused(server, "30s", "1m0s")

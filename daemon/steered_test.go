@@ -11,27 +11,28 @@ import (
 
 	"consul.internal/dnsserver"
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // TestSteeredRights checks ?steered and explanations with real tokens, for a split over two datacenters.
 func TestSteeredRights(t *testing.T) {
 	const rules = `agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" } service "web" { policy = "read" }`
-	dnsToken := []string{"-hcl", `acl { tokens { dns = "` + rootToken + `" } }`}
-	one := launchWithACLs(t, harness.Loopback(t), append(dnsToken, "-datacenter=dc1", "-node=one")...)
-	global, operator := one.newToken(t, "reader", rules), one.newToken(t, "operator", `agent_prefix "" { policy = "read" }`)
-	local, _, err := one.client.ACL().TokenCreate(&api.ACLToken{Local: true, Policies: global.Policies}, nil)
+	dnsToken := []string{"-hcl", `acl { tokens { dns = "` + lab.RootToken + `" } }`}
+	one := lab.LaunchWithACLs(t, harness.Loopback(t), append(dnsToken, "-datacenter=dc1", "-node=one")...)
+	global, operator := one.NewToken(t, "reader", rules), one.NewToken(t, "operator", `agent_prefix "" { policy = "read" }`)
+	local, _, err := one.Client.ACL().TokenCreate(&api.ACLToken{Local: true, Policies: global.Policies}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	two := launchSecondary(t, one, dnsToken...)
-	one.external(t, "n1", "web", api.HealthPassing)
+	one.External(t, "n1", "web", api.HealthPassing)
 	harness.Await(t, "the policy", func() bool {
-		_, err := one.client.Raw().Write("/v1/config", json.RawMessage(
+		_, err := one.Client.Raw().Write("/v1/config", json.RawMessage(
 			`{"Kind": "traffic-policy", "Name": "web", "Split": [{"Weight": 90}, {"Weight": 10, "Datacenter": "dc2"}]}`), nil, nil)
 		return err == nil
 	})
 	steered := func(token, index string) (text, next string) {
-		resp, err := http.Get("http://" + one.addr + ":8500/v1/health/service/web?steered&token=" + token + "&index=" + index)
+		resp, err := http.Get("http://" + one.Addr + ":8500/v1/health/service/web?steered&token=" + token + "&index=" + index)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +52,7 @@ func TestSteeredRights(t *testing.T) {
 		text, index = steered(global.SecretID, "")
 		return text == near
 	})
-	two.external(t, "n2", "web", api.HealthPassing)
+	two.External(t, "n2", "web", api.HealthPassing)
 	harness.Await(t, "the remote instance", func() bool {
 		text, index = steered(global.SecretID, index)
 		return text == both
@@ -64,7 +65,7 @@ func TestSteeredRights(t *testing.T) {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}
 		var e dnsserver.Explanation
-		if _, err := one.with(t, tt.token).Raw().Query("/v1/internal/dns/explain/web.service.consul", &e, nil); err != nil {
+		if _, err := one.With(t, tt.token).Raw().Query("/v1/internal/dns/explain/web.service.consul", &e, nil); err != nil {
 			t.Fatal(err)
 		}
 		if all := tt.want == both; len(e.Instances) != tt.rows || (e.Steering != nil) != all || strings.Contains(e.Note, "service:read") == all {

@@ -11,19 +11,21 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/configs"
-	"consul.internal/daemon"
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
+
+	"consul.internal/configs"
+	"consul.internal/daemon"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // totals returns the agent's metrics since its start, in Prometheus' text format. The JSON format
 // covers only one interval of ten seconds, which may begin or end in the middle of a test.
-func (n *node) totals(t *testing.T) string {
+func totals(n *lab.Real, t *testing.T) string {
 	t.Helper()
-	res, err := http.Get("http://" + n.addr + ":8500/v1/agent/metrics?format=prometheus")
+	res, err := http.Get("http://" + n.Addr + ":8500/v1/agent/metrics?format=prometheus")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,14 +40,14 @@ func (n *node) totals(t *testing.T) string {
 // TestTelemetry checks that every part of an agent has metrics, and that the official
 // client and Prometheus can read them.
 func TestTelemetry(t *testing.T) {
-	n := start(t, harness.Loopback(t), "-dev")
-	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
+	n := lab.StartReal(t, harness.Loopback(t), "-dev")
+	if err := n.Client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
 	harness.Await(t, "the service in DNS", func() bool {
-		return n.dig(t, "web.service.consul.", dns.TypeA).Rcode == dns.RcodeSuccess
+		return n.Dig(t, "web.service.consul.", dns.TypeA).Rcode == dns.RcodeSuccess
 	})
-	if _, _, err := n.client.Health().Service("web", "", false, nil); err != nil {
+	if _, _, err := n.Client.Health().Service("web", "", false, nil); err != nil {
 		t.Fatal(err)
 	}
 	wanted := []string{
@@ -61,7 +63,7 @@ func TestTelemetry(t *testing.T) {
 	}
 	var page string
 	harness.Await(t, "metrics of every part", func() bool {
-		page = n.totals(t)
+		page = totals(n, t)
 		for _, w := range wanted {
 			if !regexp.MustCompile(`(?m)^` + w).MatchString(page) {
 				t.Logf("not yet: %s", w)
@@ -73,15 +75,15 @@ func TestTelemetry(t *testing.T) {
 	if dup := repeated(page); dup != "" {
 		t.Errorf("twice on the page: %s", dup)
 	}
-	info, err := n.client.Agent().Metrics()
+	info, err := n.Client.Agent().Metrics()
 	if err != nil || info.Timestamp == "" || len(info.Gauges) == 0 || !strings.HasPrefix(info.Gauges[0].Name, "consul.") {
 		t.Errorf("the client reads %+v, %v", info, err)
 	}
-	host, err := n.client.Agent().Host()
+	host, err := n.Client.Agent().Host()
 	if err != nil || host["Memory"] == nil || host["Errors"] != nil {
 		t.Errorf("host: %v, %v", host, err)
 	}
-	if _, err := n.client.Agent().UpdateDefaultACLToken("x", nil); err == nil || !strings.Contains(err.Error(), "401 (ACL support disabled)") {
+	if _, err := n.Client.Agent().UpdateDefaultACLToken("x", nil); err == nil || !strings.Contains(err.Error(), "401 (ACL support disabled)") {
 		t.Errorf("token: %v", err)
 	}
 }
@@ -103,10 +105,10 @@ func TestCollectors(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { site.Close() })
-	n := start(t, harness.Loopback(t), "-dev", "-hcl", fmt.Sprintf(
+	n := lab.StartReal(t, harness.Loopback(t), "-dev", "-hcl", fmt.Sprintf(
 		`telemetry { statsd_address = %q dogstatsd_addr = %q dogstatsd_tags = ["env:test"] statsite_address = %q enable_host_metrics = true prefix_filter = ["-consul.rpc"] }`,
 		statsd.LocalAddr(), dog.LocalAddr(), site.Addr()))
-	if err := n.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
+	if err := n.Client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "web", Port: 80}); err != nil {
 		t.Fatal(err)
 	}
 	host, err := os.Hostname()
@@ -194,9 +196,9 @@ func TestCollectorThatMustBeThere(t *testing.T) {
 // and metrics permission to read the agent.
 func TestProfileAndMetricsPermissions(t *testing.T) {
 	const secret = "3c0cc3ce-a1a2-4f6b-a3a5-0a0c0b8ca5b1"
-	status := func(n *node, path, token string) int {
+	status := func(n *lab.Real, path, token string) int {
 		t.Helper()
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.addr+":8500"+path, nil)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.Addr+":8500"+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -208,11 +210,11 @@ func TestProfileAndMetricsPermissions(t *testing.T) {
 		res.Body.Close()
 		return res.StatusCode
 	}
-	open := start(t, harness.Loopback(t), "-dev", "-hcl", `enable_debug = true`)
+	open := lab.StartReal(t, harness.Loopback(t), "-dev", "-hcl", `enable_debug = true`)
 	if got := status(open, "/debug/pprof/cmdline", ""); got != http.StatusOK {
 		t.Errorf("with enable_debug: %d", got)
 	}
-	n := launch(t, harness.Loopback(t), secret, "-dev", "-hcl", `acl { enabled = true default_policy = "deny" tokens { initial_management = "`+secret+`" } }`)
+	n := lab.Launch(t, harness.Loopback(t), secret, "-dev", "-hcl", `acl { enabled = true default_policy = "deny" tokens { initial_management = "`+secret+`" } }`)
 	harness.Await(t, "the first token", func() bool { return status(n, "/v1/agent/metrics", secret) == http.StatusOK })
 	for path, want := range map[string]int{
 		"/debug/pprof/cmdline": http.StatusForbidden, "/v1/agent/metrics": http.StatusForbidden, "/v1/agent/metrics?format=prometheus": http.StatusForbidden,

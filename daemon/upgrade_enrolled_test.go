@@ -84,7 +84,7 @@ func startFormerEnrolled(t *testing.T, former string) *upgradeEnrolled {
 	u := &upgradeEnrolled{t: t, machines: map[string]*enrolledMachine{}}
 	u.setUp("fra1", "fra", former, "init", "-datacenter=fra")
 	token, err := os.ReadFile(filepath.Join(u.machines["fra1"].Dir, "token"))
-	mustSucceed(t, err)
+	harness.Must(t, err)
 	u.token = strings.TrimSpace(string(token))
 	u.enrol("shop", "shop", former, u.insist("fra1", "invite", "-branch=shop"))
 	u.enrol("kiosk", "kiosk", former, u.insist("fra1", "invite", "-branch=kiosk"))
@@ -103,7 +103,7 @@ func (u *upgradeEnrolled) setUp(name, datacenter, binary string, args ...string)
 	m := &enrolledMachine{harness.Agent{Binary: binary, Addr: harness.Loopback(u.t), Dir: filepath.Join(u.t.TempDir(), name)}, datacenter}
 	u.machines[name] = m
 	_, err := u.command(u.t.Context(), name, append(args, "-dir="+m.Dir, "-node="+name, "-bind="+m.Addr)...)
-	mustSucceed(u.t, err)
+	harness.Must(u.t, err)
 	m.start(u.t)
 }
 
@@ -114,7 +114,7 @@ func (m *enrolledMachine) start(t *testing.T) {
 func (u *upgradeEnrolled) enrol(name, datacenter, binary, invitation string) {
 	u.t.Helper()
 	file := filepath.Join(u.t.TempDir(), "invitation")
-	mustSucceed(u.t, os.WriteFile(file, []byte(invitation), 0o600))
+	harness.Must(u.t, os.WriteFile(file, []byte(invitation), 0o600))
 	u.setUp(name, datacenter, binary, "enroll", "-file="+file)
 }
 
@@ -176,7 +176,7 @@ func (u *upgradeEnrolled) lead(name string) {
 func (u *upgradeEnrolled) restart(name, binary string) {
 	u.t.Helper()
 	m := u.machines[name]
-	mustSucceed(u.t, m.Cmd.Process.Signal(os.Interrupt))
+	harness.Must(u.t, m.Cmd.Process.Signal(os.Interrupt))
 	_ = m.Cmd.Wait() // an interrupted server ends with status 1
 	m.Binary = binary
 	m.start(u.t)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 // upgradeFeature is a kind of object that is written during an upgrade. In its texts, NAME stands for the name of the
@@ -147,11 +148,11 @@ func (u *upgradeCluster) refuses(f upgradeFeature, at *harness.Agent, want strin
 func (u *upgradeCluster) refusesNewData(leader int) {
 	u.t.Helper()
 	want := "on the servers of all datacenters"
-	if old := slices.IndexFunc(u.servers, func(s *proc) bool { return !u.runsNewer(s.Agent) }); old >= 0 {
+	if old := slices.IndexFunc(u.servers, func(s *lab.Process) bool { return !u.runsNewer(s.Agent) }); old >= 0 {
 		want = "on all servers"
 		const roots = "/v1/connect/ca/roots"
-		if status, _ := u.servers[old].request(u.t, http.MethodGet, roots, nil); status == http.StatusNotFound { // a release before the mesh
-			if _, text := u.servers[leader].request(u.t, http.MethodGet, roots, nil); !strings.Contains(text, "earlier release") {
+		if status, _ := u.servers[old].Request(u.t, http.MethodGet, roots, nil); status == http.StatusNotFound { // a release before the mesh
+			if _, text := u.servers[leader].Request(u.t, http.MethodGet, roots, nil); !strings.Contains(text, "earlier release") {
 				u.t.Errorf("roots beside servers of the former release: %s", text)
 			}
 		}

@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/hashicorp/consul/api"
+	"github.com/miekg/dns"
+
 	"consul.internal/gossip"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/condition"
 	"consul.internal/test/harness"
-	"github.com/hashicorp/consul/api"
-	"github.com/miekg/dns"
+	"consul.internal/test/lab"
 )
 
 // TestRollingUpgradeOverLinks upgrades a hub and two branches that have links to it, and checks after each step that the
@@ -23,7 +25,7 @@ import (
 // the relay with either token.
 func TestRollingUpgradeOverLinks(t *testing.T) {
 	former := formerBinary(t)
-	for path, rules := range map[condition.Path]string{condition.PathRelayed: readAll, condition.PathForwarded: readWeb} {
+	for path, rules := range map[condition.Path]string{condition.PathRelayed: lab.ReadAll, condition.PathForwarded: lab.ReadWeb} {
 		for _, order := range [][]string{{"hub", "west", "east"}, {"west", "east", "hub"}} {
 			t.Run(fmt.Sprintf("%s, %s first", path, order[0]), func(t *testing.T) {
 				t.Parallel()
@@ -47,7 +49,7 @@ type upgradeLinks struct {
 }
 
 type linkedServer struct {
-	*proc
+	*lab.Process
 	datacenter string
 	args       []string
 }
@@ -56,25 +58,25 @@ type linkedServer struct {
 func startFormerLinks(t *testing.T, former, dnsRules string) *upgradeLinks {
 	const branchToken = "b0000000-0000-4000-8000-000000000001"
 	u := &upgradeLinks{t: t, servers: map[string]*linkedServer{}}
-	ca, caPEM := longAuthority(t)
+	ca, caPEM := lab.LongAuthority(t)
 	start := func(dc, dnsToken string, args ...string) *linkedServer {
 		acls := fmt.Sprintf(`primary_datacenter = "hub"
 			acl { enabled = true, default_policy = "deny", enable_token_replication = true
-			tokens { initial_management = %q, replication = %[1]q, default = %[1]q, dns = %q } }`, rootToken, dnsToken)
-		args = append(args, "-datacenter="+dc, "-hcl="+acls, "-hcl="+secure(t, ca, caPEM, tlsx.Server, dc))
-		s := &linkedServer{proc: spawn(t, former, harness.Loopback(t), t.TempDir(), args...), datacenter: dc, args: args}
+			tokens { initial_management = %q, replication = %[1]q, default = %[1]q, dns = %q } }`, lab.RootToken, dnsToken)
+		args = append(args, "-datacenter="+dc, "-hcl="+acls, "-hcl="+lab.Secure(t, ca, caPEM, tlsx.Server, dc))
+		s := &linkedServer{Process: lab.Spawn(t, former, harness.Loopback(t), t.TempDir(), args...), datacenter: dc, args: args}
 		s.AwaitLeader(t)
 		u.servers[dc] = s
 		return s
 	}
-	hub := start("hub", rootToken)
-	if status, _ := hub.request(t, http.MethodGet, "/v1/dns/zones", nil); status == http.StatusNotFound { // new in 0.3.0, as links are
+	hub := start("hub", lab.RootToken)
+	if status, _ := hub.Request(t, http.MethodGet, "/v1/dns/zones", nil); status == http.StatusNotFound { // new in 0.3.0, as links are
 		t.Skip("the former release has no links")
 	}
 	insistPut(t, hub.Agent, "/v1/acl/policy", fmt.Sprintf(`{"Name":"dns","Rules":%q}`, dnsRules))
 	insistPut(t, hub.Agent, "/v1/acl/token", fmt.Sprintf(`{"SecretID":%q,"Policies":[{"Name":"dns"}]}`, branchToken))
 	for _, dc := range []string{"west", "east"} {
-		start(dc, branchToken, fmt.Sprintf(`-hcl=federation { link = [%q] }`, hub.addr))
+		start(dc, branchToken, fmt.Sprintf(`-hcl=federation { link = [%q] }`, hub.Addr))
 	}
 	return u
 }
@@ -83,8 +85,8 @@ func startFormerLinks(t *testing.T, former, dnsRules string) *upgradeLinks {
 func (u *upgradeLinks) upgrade(dc string) {
 	u.t.Log("upgrading", dc)
 	s, newer := u.servers[dc], harness.Binary(u.t)
-	s.interrupt(u.t)
-	s.proc = spawn(u.t, newer, s.addr, s.Dir, s.args...)
+	interrupt(s.Process, u.t)
+	s.Process = lab.Spawn(u.t, newer, s.Addr, s.Dir, s.args...)
 	s.AwaitLeader(u.t)
 }
 
@@ -138,7 +140,7 @@ func (u *upgradeLinks) checkName(from, to *linkedServer) {
 	insistPut(u.t, to.Agent, "/v1/agent/service/register", fmt.Sprintf(`{"Name":"web","Address":%q}`, addr))
 	harness.Eventually(u.t, name+" at "+from.datacenter, func(context.Context) error {
 		// The query takes no context, whose end would replace the last answer in the report.
-		r, err := dns.Exchange(new(dns.Msg).SetQuestion(name, dns.TypeA), from.addr+":8600")
+		r, err := dns.Exchange(new(dns.Msg).SetQuestion(name, dns.TypeA), from.Addr+":8600")
 		if err == nil && (len(r.Answer) != 1 || dns.Field(r.Answer[0], 1) != addr) {
 			err = fmt.Errorf("got %s %v, want %s", dns.RcodeToString[r.Rcode], r.Answer, addr)
 		}

@@ -19,8 +19,10 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/test/harness"
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
 )
 
 var (
@@ -43,7 +45,7 @@ func formerBinary(t *testing.T) string {
 }
 
 // interrupt ends the server with SIGINT and waits for it.
-func (p *proc) interrupt(t *testing.T) {
+func interrupt(p *lab.Process, t *testing.T) {
 	t.Helper()
 	if err := p.Cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -67,7 +69,7 @@ type upgradeCluster struct {
 	former  int             // the former release: 3 is 0.3.0
 	dirs    []string
 	addrs   []string
-	servers []*proc
+	servers []*lab.Process
 	mesh    *upgradeMesh // nil if the former release has no mesh
 	writer  *upgradeWriter
 
@@ -82,7 +84,7 @@ func (u *upgradeCluster) runsNewer(a *harness.Agent) bool { return a.Binary == u
 
 // upgraded reports whether all servers of all datacenters run this version.
 func (u *upgradeCluster) upgraded() bool {
-	return !slices.ContainsFunc(u.servers, func(s *proc) bool { return !u.runsNewer(s.Agent) }) &&
+	return !slices.ContainsFunc(u.servers, func(s *lab.Process) bool { return !u.runsNewer(s.Agent) }) &&
 		(u.mesh == nil || u.runsNewer(&u.mesh.far.Agent))
 }
 
@@ -108,7 +110,7 @@ func (u *upgradeCluster) start(i int, newer bool) {
 			args = append(args, "-retry-join="+addr)
 		}
 	}
-	u.servers[i] = spawn(u.t, u.bins[newer], u.addrs[i], u.dirs[i], args...)
+	u.servers[i] = lab.Spawn(u.t, u.bins[newer], u.addrs[i], u.dirs[i], args...)
 }
 
 // leader waits for a leader and returns its index in servers.
@@ -117,9 +119,9 @@ func (u *upgradeCluster) leader() int {
 	leader := -1
 	harness.Await(u.t, "a leader", func() bool {
 		for _, s := range u.servers {
-			if at := leaderOf(s.node); at != "" {
-				leader = slices.IndexFunc(u.servers, func(o *proc) bool { return at == o.addr+":8300" })
-				return leader >= 0 && leaderOf(u.servers[leader].node) == at
+			if at := s.Leader(); at != "" {
+				leader = slices.IndexFunc(u.servers, func(o *lab.Process) bool { return at == o.Addr+":8300" })
+				return leader >= 0 && u.servers[leader].Leader() == at
 			}
 		}
 		return false
@@ -137,7 +139,7 @@ func (u *upgradeCluster) same(when string) {
 		}
 	}()
 	harness.Await(u.t, "equal states "+when, func() bool {
-		status, text := u.servers[u.leader()].request(u.t, http.MethodPut, "/v1/operator/raft/compare", nil)
+		status, text := u.servers[u.leader()].Request(u.t, http.MethodPut, "/v1/operator/raft/compare", nil)
 		last = text
 		var said struct {
 			Same    bool
@@ -181,7 +183,7 @@ func TestRollingUpgrade(t *testing.T) {
 func startFormer(t *testing.T, old string) *upgradeCluster {
 	u := &upgradeCluster{
 		t: t, bins: map[bool]string{false: old, true: harness.Binary(t)}, former: 1, outside: harness.Loopback(t),
-		dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*proc, 3),
+		dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*lab.Process, 3),
 	}
 	for range u.servers {
 		u.addrs = append(u.addrs, harness.Loopback(t))
@@ -190,7 +192,7 @@ func startFormer(t *testing.T, old string) *upgradeCluster {
 		u.start(i, false)
 	}
 	u.await("three voters", 3)
-	if status, _ := u.servers[0].request(t, http.MethodGet, "/v1/connect/ca/roots", nil); status != http.StatusNotFound {
+	if status, _ := u.servers[0].Request(t, http.MethodGet, "/v1/connect/ca/roots", nil); status != http.StatusNotFound {
 		u.former = max(2, harness.Release(t, old)) // the route is new in 0.2.0
 	}
 	u.mesh = u.startMesh()
@@ -216,7 +218,7 @@ func (u *upgradeCluster) do(step upgradeStep) {
 	if step.kill {
 		s.Kill(u.t)
 	} else {
-		s.interrupt(u.t)
+		interrupt(s, u.t)
 	}
 	switch step.action {
 	case upgradeServer, downgradeServer:
@@ -312,7 +314,7 @@ func (u *upgradeCluster) finish() {
 	u.checkStored()
 	u.mesh.stopTraffic()
 	for _, s := range u.servers {
-		harness.Await(t, "a leaf", func() bool { _, _, err := s.client.Agent().ConnectCALeaf("web", nil); return err == nil })
+		harness.Await(t, "a leaf", func() bool { _, _, err := s.Client.Agent().ConnectCALeaf("web", nil); return err == nil })
 	}
 	u.same("in the end")
 	for i, s := range u.servers {
@@ -325,15 +327,15 @@ func (u *upgradeCluster) finish() {
 	}
 	// Now all servers support the new fields.
 	in := `{"Node":"after","Address":"10.1.1.1","Service":{"Service":"after","Locality":{"Region":"r1"}}}`
-	if status, text := u.servers[0].request(t, http.MethodPut, "/v1/catalog/register", []byte(in)); status != http.StatusOK {
+	if status, text := u.servers[0].Request(t, http.MethodPut, "/v1/catalog/register", []byte(in)); status != http.StatusOK {
 		t.Fatalf("PUT /v1/catalog/register = %d %s, want 200", status, text)
 	}
 	harness.Await(t, "the field of a service", func() bool {
-		_, text := u.servers[1].request(t, http.MethodGet, "/v1/catalog/service/after", nil)
+		_, text := u.servers[1].Request(t, http.MethodGet, "/v1/catalog/service/after", nil)
 		if strings.Contains(text, "r1") {
 			return true
 		}
-		u.servers[0].request(t, http.MethodPut, "/v1/catalog/register", []byte(in)) // the leader checks once a second what all servers support
+		u.servers[0].Request(t, http.MethodPut, "/v1/catalog/register", []byte(in)) // the leader checks once a second what all servers support
 		return false
 	})
 	u.mesh.finish()
@@ -343,7 +345,7 @@ func (u *upgradeCluster) finish() {
 func (u *upgradeCluster) await(what string, servers int) {
 	u.t.Helper()
 	harness.Await(u.t, what, func() bool {
-		_, text := u.servers[u.leader()].request(u.t, http.MethodGet, "/v1/operator/autopilot/health", nil)
+		_, text := u.servers[u.leader()].Request(u.t, http.MethodGet, "/v1/operator/autopilot/health", nil)
 		var health struct {
 			Servers []struct{ Healthy, Voter bool }
 		}
@@ -360,7 +362,7 @@ func (u *upgradeCluster) await(what string, servers int) {
 }
 
 func (u *upgradeCluster) nodeID(i int) string {
-	self, err := u.servers[i].client.Agent().Self()
+	self, err := u.servers[i].Client.Agent().Self()
 	if err != nil {
 		u.t.Fatal(err)
 	}
@@ -383,7 +385,7 @@ func (u *upgradeCluster) write() *upgradeWriter {
 	ctx, stop := context.WithCancel(u.t.Context())
 	w := &upgradeWriter{u: u, stop: stop}
 	u.t.Cleanup(w.end)
-	addrs := []string{u.servers[0].addr, u.servers[1].addr, u.servers[2].addr}
+	addrs := []string{u.servers[0].Addr, u.servers[1].Addr, u.servers[2].Addr}
 	for i, addr := range addrs {
 		client := &http.Client{Timeout: 10 * time.Second}
 		w.wg.Go(func() {
@@ -435,14 +437,14 @@ func (w *upgradeWriter) some() {
 func (w *upgradeWriter) end() { w.stop(); w.wg.Wait() }
 
 // check checks that a server's own copy of the state has all acknowledged writes.
-func (w *upgradeWriter) check(s *proc) {
+func (w *upgradeWriter) check(s *lab.Process) {
 	w.u.t.Helper()
 	stale := &api.QueryOptions{AllowStale: true}
-	keys, _, err := s.client.KV().Keys("", "", stale)
+	keys, _, err := s.Client.KV().Keys("", "", stale)
 	if err != nil {
 		w.u.t.Fatal(err)
 	}
-	services, _, err := s.client.Catalog().Services(stale)
+	services, _, err := s.Client.Catalog().Services(stale)
 	if err != nil {
 		w.u.t.Fatal(err)
 	}
@@ -455,6 +457,6 @@ func (w *upgradeWriter) check(s *proc) {
 		}
 	}
 	if lost > 0 {
-		w.u.t.Errorf("%s lost %d of %d acknowledged writes", s.addr, lost, len(w.acked))
+		w.u.t.Errorf("%s lost %d of %d acknowledged writes", s.Addr, lost, len(w.acked))
 	}
 }

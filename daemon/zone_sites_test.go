@@ -9,6 +9,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
+	"consul.internal/test/lab"
 	"consul.internal/test/zones"
 )
 
@@ -18,45 +19,45 @@ func TestOwnNameFollowsFailover(t *testing.T) {
 	hcl := func(key string) string {
 		return fmt.Sprintf(`primary_datacenter = "dc1"
 			acl { enabled = true, default_policy = "deny", enable_token_replication = %v
-			tokens { initial_management = %[2]q, agent = %[2]q, replication = %[2]q, dns = %q } }`, key[0] == '2', rootToken, dnsToken)
+			tokens { initial_management = %[2]q, agent = %[2]q, replication = %[2]q, dns = %q } }`, key[0] == '2', lab.RootToken, dnsToken)
 	}
-	withSites(t, "1s1 2s1 2c1 3s1 3c1", hcl, func(s *sites) {
-		root := rpc.Target{Token: rootToken}
+	lab.WithSites(t, "1s1 2s1 2c1 3s1 3c1", hcl, func(s *lab.Sites) {
+		root := rpc.Target{Token: lab.RootToken}
 		token := acl.Token{SecretID: dnsToken, TemplatedPolicies: []acl.TemplatedPolicy{{TemplateName: "builtin/dns"}}}
-		insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: root}, Set: token})
-		s.resolver("db", `"Failover": {"*": {"Datacenters": ["dc3"]}}`)
-		s.place("2s1", "db", "10.2.0.1")
-		s.place("3s1", "db", "10.3.0.1")
+		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: root}, Set: token})
+		s.Resolver("db", `"Failover": {"*": {"Datacenters": ["dc3"]}}`)
+		s.Place("2s1", "db", "10.2.0.1")
+		s.Place("3s1", "db", "10.3.0.1")
 		write := func(lines ...string) {
 			in := &rpc.ZoneApplyRequest{Target: root, Zone: "corp.example.", Create: true}
 			for _, line := range lines {
-				in.Changes = append(in.Changes, zones.Change(s.t, line))
+				in.Changes = append(in.Changes, zones.Change(s.T, line))
 			}
-			insist(s, "2c1", rpc.ZoneApply, in)
+			lab.Insist(s, "2c1", rpc.ZoneApply, in)
 		}
 		write("set db.corp.example ALIAS db.service.consul")
 		time.Sleep(time.Minute)
-		s.expect("at first", "2s1 2c1", name, "NOERROR 10.2.0.1")
-		s.expect("at first", "3s1 3c1", name, "NOERROR 10.3.0.1")
+		s.Expect("at first", "2s1 2c1", name, "NOERROR 10.2.0.1")
+		s.Expect("at first", "3s1 3c1", name, "NOERROR 10.3.0.1")
 
 		write("set ntp.corp.example A 10.0.0.1", "set@dc3 ntp.corp.example A 10.0.0.3")
 		time.Sleep(time.Second)
-		s.expect("after a change", "1s1 2c1", "ntp.corp.example.", "NOERROR 10.0.0.1")
-		s.expect("after a change", "3c1", "ntp.corp.example.", "NOERROR 10.0.0.3")
+		s.Expect("after a change", "1s1 2c1", "ntp.corp.example.", "NOERROR 10.0.0.1")
+		s.Expect("after a change", "3c1", "ntp.corp.example.", "NOERROR 10.0.0.3")
 
-		insist(s, "2s1", rpc.CatalogDeregister, &rpc.DeregisterRequest{Target: root, Deregistration: catalog.Deregistration{Node: "node-db"}})
+		lab.Insist(s, "2s1", rpc.CatalogDeregister, &rpc.DeregisterRequest{Target: root, Deregistration: catalog.Deregistration{Node: "node-db"}})
 		time.Sleep(time.Second)
-		s.expect("after the failover", "2c1", name, "NOERROR 10.3.0.1")
+		s.Expect("after the failover", "2c1", name, "NOERROR 10.3.0.1")
 
 		time.Sleep(time.Minute)
-		s.down("1s1", "2s1", "3s1", "2c1")
-		s.up("2c1")
+		s.Down("1s1", "2s1", "3s1", "2c1")
+		s.Up("2c1")
 		synctest.Wait()
 		time.Sleep(10 * time.Second)
-		s.expect("without servers", "2c1 3c1", name, "NOERROR stale 10.3.0.1")
+		s.Expect("without servers", "2c1 3c1", name, "NOERROR stale 10.3.0.1")
 
-		s.up("3s1") // it has only the saved rights of its DNS token
+		s.Up("3s1") // it has only the saved rights of its DNS token
 		time.Sleep(time.Minute)
-		s.expect("without the primary", "3s1 3c1", "ntp.corp.example.", "NOERROR stale 10.0.0.3")
+		s.Expect("without the primary", "3s1 3c1", "ntp.corp.example.", "NOERROR stale 10.0.0.3")
 	})
 }

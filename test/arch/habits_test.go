@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/token"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -16,32 +17,7 @@ var launches = map[string]string{
 
 // bubbles are test files without a synctest import whose functions other tests call in
 // fake time.
-var bubbles = map[string]bool{
-	"view/feed_test.go":                true,
-	"server/external_test.go":          true,
-	"daemon/federation_status_test.go": true,
-	"daemon/cluster_facts_test.go":     true, "daemon/cluster_lab_test.go": true, "daemon/same_address_test.go": true,
-	"daemon/answers_drain_test.go": true, "daemon/answers_failover_test.go": true, "daemon/answers_sources_test.go": true,
-	"daemon/enrol_test.go": true, "daemon/enrol_years_test.go": true, "daemon/enrol_faults_test.go": true,
-	"daemon/links_idle_test.go":   true,
-	"daemon/newcomer_test.go":     true,
-	"daemon/promote_test.go":      true,
-	"daemon/generic_test.go":      true,
-	"daemon/answers_home_test.go": true,
-	"daemon/detour_test.go":       true,
-	"daemon/relay_token_test.go":  true,
-
-	"daemon/answers_query_parent_test.go": true, "daemon/cached_outage_test.go": true,
-
-	"daemon/enrol_branch_test.go": true, "daemon/enrol_quorum_test.go": true,
-
-	"daemon/answers_everywhere_test.go": true, "daemon/zone_serial_test.go": true, "daemon/zone_forward_test.go": true,
-
-	"daemon/answers_steering_test.go": true, "daemon/acl_block_test.go": true,
-	"daemon/enrol_branch_gossip_test.go": true,
-	"daemon/second_cluster_test.go":      true, "daemon/last_copy_test.go": true, "daemon/answers_suspend_test.go": true,
-	"daemon/last_copy_migrate_test.go": true, "daemon/answers_old_server_test.go": true, "daemon/answers_lagging_test.go": true,
-}
+var bubbles = map[string]bool{"view/feed_test.go": true, "server/external_test.go": true}
 
 // TestHabits checks that no file has a construct that the project forbids, such as a
 // bare go statement, an init function or a sleep in real time.
@@ -104,7 +80,14 @@ func sleepsInBubble(f source) bool {
 			return true
 		}
 	}
-	return false
+	found := false
+	ast.Inspect(f.file, func(n ast.Node) bool {
+		if sel, ok := n.(*ast.SelectorExpr); ok && isName(sel.X, "lab") {
+			found = found || slices.Contains([]string{"Bubble", "Cluster", "Sites", "Fleet"}, sel.Sel.Name)
+		}
+		return !found
+	})
+	return found
 }
 
 func isAnd(e ast.Expr) bool {

@@ -29,22 +29,19 @@ func (w *world) onDisk(err error) {
 
 // crashed silences a machine, and keeps its disk as it is at that instant. The agent returns before its program does.
 func (w *world) crashed(m *machine) undo {
-	dirs := w.imagedDirs(m)
+	var disk lab.Image
 	crash := func(m *machine) {
 		synctest.Wait()
 		m.agent.crashed.Store(true)
-		for _, dir := range dirs {
-			w.onDisk(lab.CopyDisk(dir, dir+".crashed"))
-		}
+		var err error
+		disk, err = lab.TakeImage(w.imagedDirs(m)...)
+		w.onDisk(err)
 		w.kill(m, true)
 		w.change(func() { m.programDown = true })
 	}
 	boot := func(m *machine) {
 		m.closing.Wait()
-		for _, dir := range dirs {
-			w.onDisk(os.RemoveAll(dir))
-			w.onDisk(os.Rename(dir+".crashed", dir))
-		}
+		w.onDisk(disk.PutBack())
 		m.host.Down() // the new kernel resets the old connections
 		w.start(m)
 		if !m.Server {

@@ -45,3 +45,6 @@ func (a *Agent) Identity() *trust.Identity {
 	}
 	return a.Keeper.State().Identity
 }
+
+// Datacenters lists the datacenters as the DNS server gets them.
+func (a *Agent) Datacenters() []string { return a.Pools.CurrentDatacenters(a.HasLeader)() }

@@ -8,7 +8,37 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
+
+// imageSuffix marks the copy of a directory in an Image.
+const imageSuffix = ".crashed"
+
+// Image lists the directories that were copied at a crash.
+type Image []string
+
+// TakeImage copies those directories that exist. No goroutine may write to them meanwhile, so the caller has called synctest.Wait.
+func TakeImage(dirs ...string) (image Image, _ error) {
+	for _, dir := range dirs {
+		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err := CopyDisk(dir, dir+imageSuffix); err != nil {
+			return nil, err
+		}
+		image = append(image, dir)
+	}
+	return image, nil
+}
+
+// PutBack replaces the directories by their copies.
+func (i Image) PutBack() (err error) {
+	for _, dir := range i {
+		err = errors.Join(err, os.RemoveAll(dir), os.Rename(dir+imageSuffix, dir))
+	}
+	return err
+}
 
 // CopyDisk copies a directory with its modes and times. The deadline of a TTL check is the time of a file.
 func CopyDisk(from, to string) error {
@@ -42,17 +72,20 @@ func copySparse(from, to string) error {
 	if err != nil {
 		return err
 	}
+	size, err := in.Seek(0, io.SeekEnd)
 	const blockSize = 32 << 10
-	var size int64
-	for block, zeros := make([]byte, blockSize), make([]byte, blockSize); err == nil; {
-		var n int
-		if n, err = in.Read(block); !bytes.Equal(block[:n], zeros[:n]) {
-			_, err = out.WriteAt(block[:n], size)
+	block := make([]byte, min(size, blockSize))
+	for at := int64(0); at < size && err == nil; at += blockSize {
+		if at, err = in.Seek(at, unix.SEEK_DATA); err != nil {
+			break
 		}
-		size += int64(n)
+		part := block[:min(size-at, blockSize)]
+		if _, err = in.ReadAt(part, at); err == nil && bytes.Count(part, []byte{0}) < len(part) {
+			_, err = out.WriteAt(part, at)
+		}
 	}
-	if err == io.EOF {
-		err = out.Truncate(size)
+	if errors.Is(err, unix.ENXIO) { // the rest is a hole
+		err = nil
 	}
-	return errors.Join(err, out.Close())
+	return errors.Join(err, out.Truncate(size), out.Close())
 }
