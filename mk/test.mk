@@ -11,7 +11,7 @@ test-kubernetes: ### run the tests of consul-kubernetes that need no cluster
 
 test-identity: ### renew certificates for a year of fake time, under outages and rotations, and for hours without a quorum
 	$(GO) test -count=1 -v -timeout 30m -run '^TestYear$$' ./mesh/authority -args -ca.days=365
-	$(GO) test -count=1 -v -run '^TestLeavesOutliveServers$$' ./daemon -args -identity.full
+	$(GO) test -count=1 -v -run '^TestLeavesOutliveServers$$' ./test/scenario/cluster -args -identity.full
 
 test-registrations: ### check the rules for changed registrations on 5,000 random sequences in fake time (SEED=n is the first)
 	$(GO) test -count=1 -timeout 30m -run '^TestRegistrationModel$$' ./agent -args -model.seeds=5000 -model.seed=$(or $(SEED),1)
@@ -27,24 +27,24 @@ test-old-disks: build ### put each of three and of five real servers back to fou
 	@RUN='$(RUN)' JOBS=$(JOBS) scripts/test-old-disks.sh $(BINARY)
 
 test-hostile: ### besiege a real agent with slow and idle clients, floods, large requests and random names (10,000 connections; some minutes)
-	$(GO) test -count=1 -v -timeout 30m -run '^Test(Hostile|NameFlood)$$' ./daemon -args -hostile.full
+	$(GO) test -count=1 -v -timeout 30m -run '^Test(Hostile|NameFlood)$$' ./test/scenario/process -args -hostile.full
 
 # The former release is built out of the history.
 test-upgrade: ### upgrade a cluster of the release FROM (default 7364b34) under writes, by the random plans of two SEEDS (SEED=n for one), a hub with two linked sites, and an enrolled federation
 	@mkdir -p $(BUILD)/upgrade && rm -rf $(BUILD)/upgrade/*
 	git archive $(or $(FROM),7364b34) | tar -x -C $(BUILD)/upgrade
 	cd $(BUILD)/upgrade && $(GO) build -trimpath -o ../consul-former ./cmd/consul
-	$(GO) test -count=1 -v -timeout 4h -run '^TestRollingUpgrade' ./daemon -args -upgrade.from=$(CURDIR)/$(BUILD)/consul-former \
+	$(GO) test -count=1 -v -timeout 4h -run '^TestRollingUpgrade' ./test/upgrade -args -upgrade.from=$(CURDIR)/$(BUILD)/consul-former \
 		-upgrade.seed=$(or $(SEED),0) -upgrade.seeds=$(or $(SEEDS),$(if $(SEED),1,2))
 
 test-backup: ### save and restore SIZE (default 500) MB of keys at a leader, a follower and a client, under writes (some GiB)
-	$(GO) test -count=1 -v -timeout 30m -run '^TestBackup$$' ./daemon -args -backup.size=$(or $(SIZE),500)
+	$(GO) test -count=1 -v -timeout 30m -run '^TestBackup$$' ./test/scenario/api -args -backup.size=$(or $(SIZE),500)
 
 test-migrate: ### copy KEYS (default 100000) keys, a token for each hundred and all other kinds between two clusters, with two interruptions
 	$(GO) test -count=1 -v -timeout 30m -run '^TestMigrate$$' ./cmd/consul -args -migrate.keys=$(or $(KEYS),100000)
 
 test-follow: ### follow a mock of Consul under changes and outages for DURATION (default 1h) of fake time
-	$(GO) test -count=1 -v -timeout 60m -run '^TestFollowed' ./daemon -args -follow.for=$(or $(DURATION),1h)
+	$(GO) test -count=1 -v -timeout 60m -run '^TestFollowed' ./test/scenario/federation -args -follow.for=$(or $(DURATION),1h)
 
 test-discover: ### run consul-discover against mocks of EC2 and Kubernetes, in a network namespace (root)
 	$(GO) test -C cmd/consul-discover -count=1 -v -exec "unshare -n sh -c 'ip link set lo up && exec \"\$$@\"' -" .
@@ -52,7 +52,7 @@ test-discover: ### run consul-discover against mocks of EC2 and Kubernetes, in a
 # Fake time: it takes as long as the processor needs.
 test-large: ### put MEMBERS (default 1000) agents into one pool that loses packets for ten virtual minutes (hours, some GiB)
 	$(GO) test -count=1 -v -run '^TestExchangeInterval$$' ./gossip -args -gossip.large
-	$(GO) test -count=1 -v -timeout 24h -run '^TestLargePool$$' ./daemon -args -cluster.large=$(or $(MEMBERS),1000)
+	$(GO) test -count=1 -v -timeout 24h -run '^TestLargePool$$' ./test/scenario/cluster -args -cluster.large=$(or $(MEMBERS),1000)
 
 race-all: ### run the long form and the recorded cases with the race detector, the latter in the agents too (an hour)
 	CGO_ENABLED=1 $(MAKE) --no-print-directory test-long TESTFLAGS='-race -timeout 90m'

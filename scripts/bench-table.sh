@@ -13,7 +13,7 @@ measure() {
 	case $1 in
 	dns) PARTS='records resolver steering one latency cluster' scripts/bench-dns.sh "$binary" ;;
 	busy) PARTS=busy SECONDS_EACH=4 scripts/bench-dns.sh "$binary" ;;
-	http) bench ./daemon 'HTTP$|Reads$|Register$|Scale$|Watchers$|MillionKeys$' 1x ;;
+	http) bench ./test/bench 'HTTP$|Reads$|Register$|Scale$|Watchers$|MillionKeys$' 1x ;;
 	writes) bench ./store KeyWrites 10240x ;;
 	checks) bench ./checks Probe 1s ;;
 	mesh) scripts/interop-mesh.sh "$binary" '^TestSpeed$' ;;

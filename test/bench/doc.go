@@ -1,0 +1,2 @@
+// Package bench contains the benchmarks of whole agents.
+package bench

@@ -1,0 +1,2 @@
+// Package acl contains the scenarios of access control, with the rights of every route and DNS name.
+package acl

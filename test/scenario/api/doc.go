@@ -1,0 +1,2 @@
+// Package api contains the scenarios of the HTTP API and its clients.
+package api

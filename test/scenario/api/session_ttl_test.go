@@ -1,0 +1,54 @@
+package api_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
+)
+
+// TestSessionTTLMin checks that session_ttl_min of the servers applies to all requests,
+// and that a client agent's own setting is ignored. A higher minimum does not end
+// existing sessions, because every server must replay the log with the same result.
+func TestSessionTTLMin(t *testing.T) {
+	dir, addr := t.TempDir(), harness.Loopback(t)
+	args := []string{"-server", "-bootstrap", "-data-dir=" + filepath.Join(dir, "s")}
+	server := lab.StartReal(t, addr, append(args, `-hcl=session_ttl_min = "3s"`)...)
+	client := lab.Launch(t, harness.Loopback(t), "", "-node=client", "-data-dir="+filepath.Join(dir, "c"), "-retry-join="+addr, `-hcl=session_ttl_min = "1h"`)
+	create := func(n *lab.Real, ttl string) (string, error) {
+		id, _, err := n.Client.Session().CreateNoChecks(&api.SessionEntry{Node: "node-a", TTL: ttl}, nil)
+		return id, err
+	}
+	refused := func(n *lab.Real, ttl, least string) {
+		t.Helper()
+		if _, err := create(n, ttl); err == nil || !strings.Contains(err.Error(), "must be between ["+least+"=24h0m0s]") {
+			t.Errorf("a TTL of %s with the minimum %s: %v", ttl, least, err)
+		}
+	}
+	harness.Await(t, "the client agent's connection to the server", func() bool {
+		_, err := create(client, "3s")
+		return err == nil
+	})
+	refused(client, "2999ms", "3s")
+	refused(server, "1s", "3s")
+	id, err := create(client, "30s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := server.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	server = lab.StartReal(t, addr, append(args, `-hcl=session_ttl_min = "1m"`)...)
+	if s, _, err := server.Client.Session().Renew(id, nil); err != nil || s == nil || s.TTL != "30s" {
+		t.Errorf("the session from before the restart: %+v, %v", s, err)
+	}
+	refused(server, "30s", "1m0s")
+	if _, err := create(server, "1m"); err != nil {
+		t.Error(err)
+	}
+}

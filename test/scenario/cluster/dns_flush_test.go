@@ -1,0 +1,28 @@
+package cluster_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/rpc"
+	"consul.internal/test/lab"
+)
+
+// TestFlushNamesTheSilent flushes a datacenter just after one of its agents has died, and again when the others know it.
+func TestFlushNamesTheSilent(t *testing.T) {
+	t.Parallel()
+	lab.WithSites(t, "1s1 1c1 1c2", nil, func(s *lab.Sites) {
+		if err := s.Kill(s.Nodes["1c2"]); err != nil {
+			s.T.Fatal(err)
+		}
+		for _, want := range []string{"did not answer; try again", "has failed; if it still runs, flush it by itself"} {
+			out := lab.Insist(s, "1c1", rpc.PoolFlushDNS, &rpc.FlushDNSRequest{Name: "example.com"})
+			if out.Confirmed != 2 || len(out.Unconfirmed) != 1 || out.Unconfirmed["1c2"] != want {
+				s.T.Errorf("got %+v, want 1c2 with %q", out, want)
+			}
+			time.Sleep(time.Minute)
+			synctest.Wait()
+		}
+	})
+}

@@ -1,0 +1,2 @@
+// Package enrolment contains the scenarios of enrolled federations: invitations, roots, rebuilds and their status.
+package enrolment

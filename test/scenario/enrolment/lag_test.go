@@ -1,0 +1,90 @@
+package enrolment_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/model/trust"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
+)
+
+// cutFrom cuts a machine off from others.
+func cutFrom(f *lab.Fleet, key string, others ...string) {
+	for _, other := range others {
+		f.Net.Cut(f.Nodes[key].IP, f.Nodes[other].IP)
+	}
+}
+
+// replaceTokensAt replaces the secrets of all machines, waits until the former ones have ended, and returns those of a machine.
+func replaceTokensAt(f *lab.Fleet, server, machine string) trust.Tokens {
+	f.T.Helper()
+	f.Insist(server, "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+	time.Sleep(15 * time.Second)
+	return f.Identity(machine).Self.Accessors.Map(func(accessor string) string {
+		var token struct{ SecretID string }
+		harness.Must(f.T, json.Unmarshal([]byte(f.Insist(server, "GET /v1/acl/token/"+accessor, "")), &token))
+		return token.SecretID
+	})
+}
+
+// TestClientMeetsServerWithOldSecrets lets a client agent with new secrets reach only a server that has missed them. That server must
+// neither refuse the new secrets nor hand out the former ones.
+func TestClientMeetsServerWithOldSecrets(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		enrolWatcher(f)
+		f.WantWeb("c", "c", "fra")
+		cutFrom(f, "c", "fra2", "fra3") // the agent's names thus stay at the position of fra1
+		cutFrom(f, "fra1", "fra2", "fra3")
+		want := replaceTokensAt(f, "fra2", "c")
+		restart(f, "c", func(id *trust.Identity) { id.TakeSecrets(want) })
+		for range 40 {
+			time.Sleep(250 * time.Millisecond)
+			if got := f.Identity("c").Secrets(); got != want {
+				f.T.Fatalf("the agent has the secrets %v, want %v", got, want)
+			}
+			if _, err := f.Resolve("c", "web.service.fra.consul."); err != nil && !strings.Contains(err.Error(), f.Nodes["c"].IP) {
+				f.T.Fatalf("want the last known answer: %v", err)
+			}
+		}
+	})
+}
+
+// TestClientGetsNewSecretsWithoutLeader lets a client agent with ended secrets return to a server that has lost its leader.
+func TestClientGetsNewSecretsWithoutLeader(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		enrolWatcher(f)
+		harness.Must(f.T, f.Stop(f.Nodes["c"]))
+		want := replaceTokensAt(f, "fra2", "c")
+		harness.Must(f.T, f.Kill(f.Nodes["fra2"]), f.Kill(f.Nodes["fra3"]), f.Start(f.Nodes["c"]))
+		f.Retry("new secrets", func() error {
+			if got := f.Identity("c").Secrets(); got != want {
+				return fmt.Errorf("the agent has %v, want %v", got, want)
+			}
+			return nil
+		})
+	})
+}
+
+// TestClientWatchesServerThatMissesNewSecrets cuts the server that a client agent watches off from the others. The agent must get its
+// new secrets from another server, although the watched one reports no change.
+func TestClientWatchesServerThatMissesNewSecrets(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		enrolWatcher(f)
+		f.WantWeb("c", "c", "fra")
+		cutFrom(f, "fra1", "fra2", "fra3")
+		time.Sleep(5 * time.Second) // for an election
+		want := replaceTokensAt(f, "fra2", "c")
+		f.Retry("new secrets", func() error {
+			_, _ = f.Resolve("c", "web.service.fra.consul.") // a refused query makes the agent try another server
+			if got := f.Identity("c").Secrets(); got != want {
+				return fmt.Errorf("the agent has %v, want %v", got, want)
+			}
+			return nil
+		})
+		f.WantWeb("c", "c", "fra")
+	})
+}

@@ -1,0 +1,2 @@
+// Package zones contains the scenarios of users' DNS zones.
+package zones

@@ -1,0 +1,2 @@
+// Package upgrade contains the rolling upgrades of "make test-upgrade".
+package upgrade
