@@ -21,4 +21,11 @@ mutate: ## measure which deliberate faults the simulation finds (up to LIMIT=10m
 	@$(IN_MEMORY) $(GO) run ./test/mutate $(SIMULATION_FLAGS) -out=$(BUILD)/mutate -only='$(ONLY)' \
 		$(if $(LIMIT),-limit=$(LIMIT)) $(if $(ROUNDS),-rounds=$(ROUNDS))
 
+# A SCHEDULE alone repeats that one run.
+stress: build ## run the changed tests many times, under load and seeded schedules (PACKAGES, RUN)
+	@$(WITH_BINARY) $(GO) run ./test/stress -go=$(GO) -out=$(BUILD)/stress -run='$(value RUN)' -base='$(BASE)' -patch='$(PATCH)' \
+		$(if $(filter-out file,$(origin PACKAGES)),-packages='$(PACKAGES)') $(if $(filter-out file,$(origin JOBS)),-jobs=$(JOBS)) \
+		$(if $(SCHEDULE),-schedule=$(SCHEDULE) -schedules=1 -count=0) $(if $(SCHEDULES),-schedules=$(SCHEDULES)) \
+		$(if $(COUNT),-count=$(COUNT)) $(if $(filter-out 0,$(LONG)),-short=false)
+
 torture-names: simulate ### another name for simulate

@@ -14,6 +14,24 @@ import (
 // Patches is the directory of the deliberate faults.
 const Patches = "test/mutate/patches"
 
+// ScenarioPatches is the directory of the deliberate faults that the scenarios must find. "make mutate" leaves them out.
+const ScenarioPatches = "test/stress/patches"
+
+// NamedPatch returns a patch from either directory, or the zero value for "".
+func NamedPatch(name string) (_ Patch, errs error) {
+	if name == "" {
+		return Patch{}, nil
+	}
+	for _, dir := range []string{Patches, ScenarioPatches} {
+		found, err := ReadPatches(dir, []string{name})
+		if err == nil {
+			return found[0], nil
+		}
+		errs = errors.Join(errs, fmt.Errorf("%s: %w", dir, err))
+	}
+	return Patch{}, errs
+}
+
 // Patch is a deliberate fault. Its file has a header, an empty line and a unified diff:
 //
 //	Area: store

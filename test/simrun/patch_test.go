@@ -1,6 +1,7 @@
 package simrun
 
 import (
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -37,9 +38,11 @@ func constants(t *testing.T, file, typeName string) (values []string) {
 // TestPatches checks that each patch still applies, and names promises that the judge knows.
 func TestPatches(t *testing.T) {
 	patches, err := ReadPatches(filepath.Join(root, Patches), nil)
-	if err != nil {
+	more, errMore := ReadPatches(filepath.Join(root, ScenarioPatches), nil)
+	if err := errors.Join(err, errMore); err != nil {
 		t.Fatal(err)
 	}
+	patches = append(patches, more...)
 	known := append(constants(t, "test/judge/report.go", "Promise"), constants(t, "test/judge/model/judge.go", "Rule")...)
 	for _, p := range patches {
 		files, err := p.apply(root)

@@ -77,7 +77,6 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 		return errors.New("SEEDS, FOR and ROUNDS have no effect on a PLAN; SCHEDULES runs it several times")
 	}
 	var saved []judge.Plan
-	var patch simrun.Patch
 	if o.plan != "" {
 		var err error
 		if saved, err = readPlans(o.plan); err != nil {
@@ -88,12 +87,9 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 	if o.log+o.trace != "" && (o.seeds*o.schedules > 1 || o.period > 0) {
 		return errors.New("LOG and TRACE are for one run; a failure among several leaves its log in build/plans")
 	}
-	if o.patch != "" {
-		patches, err := simrun.ReadPatches(simrun.Patches, []string{o.patch})
-		if err != nil {
-			return err
-		}
-		patch = patches[0]
+	patch, err := simrun.NamedPatch(o.patch)
+	if err != nil {
+		return err
 	}
 	program, err := simrun.Build(ctx, o.goCommand, filepath.Join(o.out, "simulate", o.patch), patch)
 	if err != nil {
