@@ -54,6 +54,19 @@ func (w *world) restartWithoutPrimary() {
 	end()
 }
 
+// cutPower crashes all machines of a datacenter. The client agents boot first, so they have only the names on their disks (G2).
+func (w *world) cutPower() {
+	dc := w.anyDatacenter()
+	var boots []undo
+	for _, m := range slices.Concat(w.clients(dc), w.servers(dc)) {
+		boots = append(boots, w.crashed(m))
+	}
+	for _, boot := range boots {
+		w.sleep(1, 4)
+		boot()
+	}
+}
+
 // flap lets the connections of a datacenter fail and return every few seconds.
 func (w *world) flap() {
 	ms := w.all(w.anyDatacenter())

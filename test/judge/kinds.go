@@ -121,6 +121,7 @@ func lifeKinds() []kind {
 	return []kind{
 		{"rolling reboots", episode, 2, hasLarge, whole((*world).rebootInTurn)},
 		{"majority restarted", episode, 1, hasLarge, whole((*world).restartMajority)},
+		{"power cut", episode, 1, nil, whole((*world).cutPower)},
 		{"all servers replaced", episode, 3, enrolled, whole((*world).replaceAllServers)},
 		{"server revoked beside a dead one", episode, 2, largeEnrolled, whole((*world).revokeBesideDead)},
 		{"long time off", episode, 1, enrolled, whole((*world).switchAllOff)},
@@ -163,6 +164,16 @@ func rareKinds() []string {
 		"promote", "handover", "dead primary replaced", "cut-off primary replaced", "rival promotions",
 		rootReplaced, rootMissed, "agent renamed", minorityPutBack, leavesDuringRestarts,
 	}
+}
+
+// sequelKinds returns the episodes of which one ends a short plan. Their faults are too long for overlapping steps. A plan whose
+// answers are judged gets an outage, and any other plan gets work on its servers.
+func sequelKinds(l *Layout) []kind {
+	names := []string{"rolling reboots", "majority restarted", "all servers replaced", "server revoked beside a dead one"}
+	if l.Asked {
+		names = []string{"each server isolated", "gossip blocked", "failover target lost", "power cut"}
+	}
+	return slices.DeleteFunc(allKinds(), func(k kind) bool { return !slices.Contains(names, k.name) || !k.fits(l) })
 }
 
 func (k kind) fits(l *Layout) bool { return k.needs == nil || k.needs(l) }

@@ -17,7 +17,7 @@ func DrawMixed(seed uint64, longRounds int) Plan {
 }
 
 // DrawShort returns a plan that starts close to a rare event. It has a small layout, and one round of overlapping steps. The event is
-// among those, or has a second round if it is an episode.
+// among those, or has a second round if it is an episode. A last round shows whether the cluster still survives an ordinary episode.
 func DrawShort(seed uint64) Plan {
 	r := rand.New(rand.NewPCG(seed, 2))
 	event, _ := kindNamed(pick(r, append(rareKinds(), queryOutage, queryOutage, queryOutage)))
@@ -33,6 +33,9 @@ func DrawShort(seed uint64) Plan {
 			steps = slices.Insert(steps, r.IntN(len(steps)), drawStep(r, event))
 		}
 		rounds = [][]Step{steps}
+	}
+	if sequels := sequelKinds(&p.Layout); len(sequels) > 0 {
+		rounds = append(rounds, []Step{{Kind: pick(r, sequels).name, Seed: r.Uint32()}})
 	}
 	focus := drawFocus(r, &p.Layout)
 	for _, steps := range rounds {

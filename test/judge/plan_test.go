@@ -67,16 +67,18 @@ func TestShortPlansReachRareEvents(t *testing.T) {
 	reached := map[string]bool{}
 	for seed := range uint64(500) {
 		p := DrawShort(seed)
-		if err := p.check(); err != nil || len(p.Rounds) > 2 {
+		if err := p.check(); err != nil || len(p.Rounds) > 3 {
 			t.Fatalf("%v: %s", err, p)
 		}
-		for _, s := range p.Rounds[len(p.Rounds)-1].Steps {
-			reached[s.Kind] = true
+		for _, round := range p.Rounds {
+			for _, s := range round.Steps {
+				reached[s.Kind] = true
+			}
 		}
 	}
-	for _, name := range rareKinds() {
+	for _, name := range append(rareKinds(), "rolling reboots", "each server isolated", "gossip blocked", "power cut") {
 		if !reached[name] {
-			t.Errorf("no short plan ends with %q", name)
+			t.Errorf("no short plan has %q", name)
 		}
 	}
 }
