@@ -51,7 +51,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 1, "the first seed")
 	flag.IntVar(&o.rounds, "rounds", 0, "the number of rounds of each seed; 0 mixes short and long plans")
 	flag.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "the number of simulations at once")
-	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "the time for each patch, without its build")
+	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "the CPU time for each patch, without its build")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := o.run(ctx, os.Stdout, os.Stderr)
@@ -78,7 +78,7 @@ func (o options) run(ctx context.Context, table, notes io.Writer) error {
 	if unpatched.NoReplay != nil {
 		fmt.Fprintln(notes, unpatched.NoReplay)
 	}
-	fmt.Fprintln(table, "| patch | area | promise | found | seconds | seeds tried | seed | other failures |\n|---|---|---|---|---|---|---|---|")
+	fmt.Fprintln(table, "| patch | area | promise | found | CPU seconds | seeds tried | seed | other failures |\n|---|---|---|---|---|---|---|---|")
 	var unbuilt []error
 	found := 0
 	for _, p := range patches {
@@ -95,7 +95,7 @@ func (o options) run(ctx context.Context, table, notes io.Writer) error {
 		}
 		fmt.Fprintln(table, row(p, r))
 	}
-	fmt.Fprintf(table, "\nFound %d of %d within %v each, from seed %d, with %d at once.\n", found, len(patches), o.limit, o.seed, o.jobs)
+	fmt.Fprintf(table, "\nFound %d of %d within %v of CPU time each, from seed %d, with %d at once.\n", found, len(patches), o.limit, o.seed, o.jobs)
 	return errors.Join(unbuilt...)
 }
 
@@ -123,9 +123,9 @@ func (o options) measure(ctx context.Context, p simrun.Patch, unpatched simrun.P
 	follow := func(ctx context.Context, program simrun.Program, plan judge.Plan, stem string) outcome {
 		run, err := program.Run(ctx, plan, simrun.Detail{})
 		if err != nil || !run.Failed() {
-			return outcome{err: err}
+			return outcome{err: err, cpu: run.CPU}
 		}
-		return outcome{broken: run.Broken(), err: run.Keep(stem)}
+		return outcome{broken: run.Broken(), err: run.Keep(stem), cpu: run.CPU}
 	}
 	r := search{
 		promises: p.Promises, first: o.seed, jobs: o.jobs, limit: o.limit,
@@ -152,5 +152,5 @@ func row(p simrun.Patch, r result) string {
 	if r.promise != "" {
 		promise, found, seed = r.promise, "yes", strconv.FormatUint(r.seed, 10)
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %.0f | %d | %s | %d |", p.Name, p.Area, promise, found, r.took.Seconds(), r.tried, seed, r.others)
+	return fmt.Sprintf("| %s | %s | %s | %s | %.0f | %d | %s | %d |", p.Name, p.Area, promise, found, r.cpu.Seconds(), r.tried, seed, r.others)
 }

@@ -13,6 +13,7 @@ import (
 type outcome struct {
 	broken []string // the promises that the judge has named
 	err    error    // the run has no verdict
+	cpu    time.Duration
 }
 
 func (o outcome) passed() bool { return len(o.broken) == 0 && o.err == nil }
@@ -29,7 +30,7 @@ type search struct {
 	promises []string // those that the patch breaks
 	first    uint64   // the first seed
 	jobs     int
-	limit    time.Duration
+	limit    time.Duration // no seed begins when the runs with the patch have used this much CPU time
 
 	patched   func(ctx context.Context, seed uint64) outcome // draws the seed's plan, and keeps it if it fails
 	unpatched func(ctx context.Context, seed uint64) outcome // follows that kept plan
@@ -40,15 +41,15 @@ type search struct {
 type result struct {
 	promise string // the broken promise; empty if the fault was not found
 	seed    uint64
-	took    time.Duration
-	tried   int // the seeds that have run to their end
-	others  int // those among them whose failure does not count
+	cpu     time.Duration // of the runs with the patch
+	tried   int           // the seeds that have run to their end
+	others  int           // those among them whose failure does not count
 }
 
 // run tries seeds in their order until one has found the fault, the limit is reached, or ctx is done.
 func (s search) run(ctx context.Context) (r result) {
-	began, next := time.Now(), s.first
-	ctx, cancel := context.WithTimeout(ctx, s.limit)
+	next := s.first
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var mu sync.Mutex // guards r and next
 	var workers sync.WaitGroup
@@ -56,16 +57,17 @@ func (s search) run(ctx context.Context) (r result) {
 		workers.Go(func() {
 			mu.Lock()
 			defer mu.Unlock()
-			for ctx.Err() == nil {
+			for ctx.Err() == nil && r.cpu < s.limit {
 				seed := next
 				next++
 				mu.Unlock()
-				promise, other := s.try(ctx, seed)
+				with := s.patched(ctx, seed)
+				promise, other := s.judge(ctx, seed, with)
 				mu.Lock()
 				if ctx.Err() != nil {
 					return // the run was cut short, or another seed was first
 				}
-				r.tried++
+				r.tried, r.cpu = r.tried+1, r.cpu+with.cpu
 				if other != "" {
 					r.others++
 					s.ignored(seed, other)
@@ -78,13 +80,11 @@ func (s search) run(ctx context.Context) (r result) {
 		})
 	}
 	workers.Wait()
-	r.took = time.Since(began)
 	return r
 }
 
-// try returns the promise by which a seed finds the fault, or why its failure does not count. Both are empty if the seed passes.
-func (s search) try(ctx context.Context, seed uint64) (promise, other string) {
-	with := s.patched(ctx, seed)
+// judge returns the promise by which a seed finds the fault, or why its failure does not count. Both are empty if the seed passes.
+func (s search) judge(ctx context.Context, seed uint64, with outcome) (promise, other string) {
 	i := slices.IndexFunc(with.broken, func(name string) bool { return slices.Contains(s.promises, name) })
 	switch {
 	case with.passed():

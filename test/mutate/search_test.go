@@ -11,13 +11,15 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// scripted returns a simulation whose runs take 10 s and a millisecond for each seed, and pass unless outcomes has their seed.
+// scripted returns a simulation whose runs take 10 s on a busy machine, of which they compute for one. They pass unless outcomes has their seed.
 func scripted(outcomes map[uint64]outcome) func(context.Context, uint64) outcome {
 	return func(ctx context.Context, seed uint64) outcome {
 		if !sleep.For(ctx, 10*time.Second+time.Duration(seed)*time.Millisecond) {
 			return outcome{err: errors.New("was killed")}
 		}
-		return outcomes[seed]
+		o := outcomes[seed]
+		o.cpu = time.Second
+		return o
 	}
 }
 
@@ -31,9 +33,9 @@ func TestSearch(t *testing.T) {
 		limit time.Duration
 		want  result
 	}{
-		{"found", 1, time.Hour, result{promise: "keys", seed: 9, took: 70 * time.Second, tried: 5, others: 3}},
-		{"found sooner by two", 2, time.Hour, result{promise: "keys", seed: 9, took: 40 * time.Second, tried: 5, others: 3}},
-		{"not confirmed in time", 1, 65 * time.Second, result{took: 65 * time.Second, tried: 4, others: 3}},
+		{"found", 1, time.Hour, result{promise: "keys", seed: 9, cpu: 5 * time.Second, tried: 5, others: 3}},
+		{"found by two", 2, time.Hour, result{promise: "keys", seed: 9, cpu: 5 * time.Second, tried: 5, others: 3}},
+		{"not found in time", 1, 4 * time.Second, result{cpu: 4 * time.Second, tried: 4, others: 3}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ignored := map[uint64]string{}
@@ -42,7 +44,6 @@ func TestSearch(t *testing.T) {
 				patched: scripted(patched), unpatched: scripted(map[uint64]outcome{8: breaks("status")}),
 				ignored: func(seed uint64, why string) { ignored[seed] = why },
 			}.run(t.Context())
-			got.took = got.took.Truncate(time.Second)
 			if got != c.want || !maps.Equal(ignored, reasons) {
 				t.Errorf("%s: got %+v and %v, want %+v and %v", c.name, got, ignored, c.want, reasons)
 			}
