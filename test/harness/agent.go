@@ -2,22 +2,18 @@ package harness
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 )
-
-// logTail is the number of bytes of an agent's log that a failed test prints.
-const logTail = 8 << 10
 
 // Loopback returns a loopback address on which the server port is free. An agent with
 // its own address can use the default ports, also while other tests run.
@@ -47,53 +43,51 @@ type Agent struct {
 	Addr   string // default: the result of Loopback
 	Dir    string // working directory, with the file "log"; default: a temporary one
 
-	Cmd *exec.Cmd // set by Start
+	Prefix []string // a command that executes the agent in its own place, such as nsenter with its flags
+	Env    []string // added to the test's environment
+	Token  string   // sent by Call
+
+	// OwnNetwork omits -bind and -client, for an agent that has a network namespace to itself.
+	// Call and AwaitLeader cannot reach such an agent.
+	OwnNetwork bool
+
+	Process
 }
 
 // Start runs "consul agent" with args until the test ends. It does not wait for the
 // agent to listen. If the test fails, it prints the end of the agent's log.
 func (a *Agent) Start(t testing.TB, args ...string) {
 	t.Helper()
+	cmd := a.Command(t, args...)
+	a.logFile = a.LogFile()
+	a.Process.Start(t, cmd)
+}
+
+// Command fills in the defaults, and returns the command that Start would run. It is for
+// tests in which something else owns the process, such as a host of test/rig.
+func (a *Agent) Command(t testing.TB, args ...string) *exec.Cmd {
+	t.Helper()
 	if a.Binary == "" {
 		a.Binary = Binary(t)
 	}
-	if a.Addr == "" {
-		a.Addr = Loopback(t)
+	if !a.OwnNetwork {
+		if a.Addr == "" {
+			a.Addr = Loopback(t)
+		}
+		args = append([]string{"-bind=" + a.Addr, "-client=" + a.Addr}, args...)
 	}
 	if a.Dir == "" {
 		a.Dir = t.TempDir()
 	}
-	log, err := os.OpenFile(a.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	a.Cmd = exec.Command(a.Binary, append([]string{"agent", "-bind=" + a.Addr, "-client=" + a.Addr}, args...)...)
-	a.Cmd.Dir, a.Cmd.Stdout, a.Cmd.Stderr = a.Dir, log, log
-	if err := a.Cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { a.Kill(t) })
+	line := slices.Concat(a.Prefix, []string{a.Binary, "agent"}, args)
+	cmd := exec.Command(line[0], line[1:]...)
+	cmd.Dir = a.Dir
+	cmd.Env = append(cmd.Environ(), a.Env...)
+	return cmd
 }
 
 // LogFile returns the path of the file that has the agent's output.
 func (a *Agent) LogFile() string { return filepath.Join(a.Dir, "log") }
-
-// Kill ends the process with SIGKILL and waits for it. Further calls do nothing.
-func (a *Agent) Kill(t testing.TB) {
-	t.Helper()
-	if a.Cmd.ProcessState != nil {
-		return
-	}
-	if err := a.Cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		t.Error(err)
-	}
-	_ = a.Cmd.Wait() // always reports the signal
-	if t.Failed() {
-		text, err := os.ReadFile(a.LogFile())
-		t.Logf("log of the agent: %v\n%s", err, text[max(0, len(text)-logTail):])
-	}
-}
 
 // AwaitLeader waits until the agent knows a leader.
 func (a *Agent) AwaitLeader(t testing.TB) {
@@ -113,6 +107,9 @@ func (a *Agent) Call(ctx context.Context, method, path, body string) (string, er
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+a.Addr+":8500"+path, strings.NewReader(body))
 	if err != nil {
 		return "", err
+	}
+	if a.Token != "" {
+		req.Header.Set("X-Consul-Token", a.Token)
 	}
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {

@@ -7,8 +7,10 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // recorder is a test that records how it was ended.
@@ -60,6 +62,21 @@ func TestQuietSkipsOnlyOnSharedMachine(t *testing.T) {
 	}
 }
 
+func TestAgentRestarts(t *testing.T) {
+	script := `echo "$WORD $*"; exec sleep 600`
+	a := Agent{Binary: "consul", OwnNetwork: true, Prefix: []string{"sh", "-c", script, "sh"}, Env: []string{"WORD=run"}}
+	want := ""
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		a.Start(t, "-dev")
+		want += "run consul agent -dev\n"
+		Await(t, "the log "+want, func() bool { return a.Output(t) == want })
+		a.Stop(t, signal)
+		if got := a.Cmd.ProcessState.Sys().(syscall.WaitStatus).Signal(); got != signal {
+			t.Errorf("Stop(%v) ended the process with %v", signal, got)
+		}
+	}
+}
+
 func TestEventually(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tries := 0
@@ -74,6 +91,11 @@ func TestEventually(t *testing.T) {
 		got := outcome(t, func(t testing.TB) { Eventually(t, "a write", never) })
 		if !strings.HasPrefix(got, "failed") || !strings.HasSuffix(got, "a write: no leader") {
 			t.Errorf("a condition that never holds: %s", got)
+		}
+		began := time.Now()
+		got = outcome(t, func(t testing.TB) { Within(t, time.Second, "a write", func() error { return never(t.Context()) }) })
+		if took := time.Since(began); !strings.HasPrefix(got, "failed") || took != time.Second {
+			t.Errorf("Within(1s) %s after %v, want a failure after 1s", got, took)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// patience bounds every wait. It is generous, because only a failing test waits that
+	// patience bounds Eventually. It is generous, because only a failing test waits that
 	// long, and a passing one may share the machine with other work.
 	patience     = 2 * time.Minute
 	pollInterval = 20 * time.Millisecond
@@ -18,7 +18,18 @@ const (
 // minutes, it fails the test with the last error. The context ends with that limit.
 func Eventually(t testing.TB, what string, try func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	repeat(t.Context(), t, patience, what, try)
+}
+
+// Within is Eventually with the caller's limit. It also works during a test's cleanup.
+func Within(t testing.TB, limit time.Duration, what string, try func() error) {
+	t.Helper()
+	repeat(context.Background(), t, limit, what, func(context.Context) error { return try() })
+}
+
+func repeat(ctx context.Context, t testing.TB, limit time.Duration, what string, try func(context.Context) error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -26,7 +37,7 @@ func Eventually(t testing.TB, what string, try func(context.Context) error) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("waited %v in vain for %s: %v", patience, what, err)
+			t.Fatalf("waited %v in vain for %s: %v", limit, what, err)
 		}
 	}
 }
