@@ -54,12 +54,12 @@ func newDocker(t *testing.T, flags ...string) *docker {
 
 // start starts the engine, and waits until it answers.
 func (d *docker) start() {
-	stop := lab.Program{Path: "dockerd"}.Serve(d.t, d.flags...)
-	d.stopAPI = stop
+	daemon := lab.Program{Path: "dockerd"}.Serve(d.t, d.flags...)
+	d.daemon = daemon
 	d.t.Cleanup(func() {
 		remove := lab.Program{Path: "sh", Env: d.Env}
 		_, _ = remove.Try(context.Background(), "-c", "docker ps -aq | xargs -r docker rm -f") // fails if the engine is stopped
-		stop(syscall.SIGTERM)
+		daemon.Stop(d.t, syscall.SIGTERM)
 	})
 	d.Insist(d.t, "ps")
 }
@@ -113,7 +113,7 @@ func TestDockerShutsDown(t *testing.T) {
 		for round := range 3 {
 			d.serve(fmt.Sprint("once", round), 8002)
 			h.awaitDNS("web", 8000, 8001, 8002)
-			d.stopAPI(syscall.SIGTERM)
+			d.daemon.Stop(t, syscall.SIGTERM)
 			t.Logf("out of DNS %v after the engine's exit", h.awaitDNS("web"))
 			d.start()
 			h.awaitDNS("web", 8000, 8001)
@@ -128,7 +128,7 @@ func TestDockerLiveRestore(t *testing.T) {
 		d.serve("web-1", 8000, "--health-cmd=true", "--health-interval=5s") // Docker 25 and later reset its health to "starting"
 		h.awaitDNS("web", 8000)
 		_, before := h.catalog()
-		d.stopAPI(syscall.SIGTERM)
+		d.daemon.Stop(t, syscall.SIGTERM)
 		h.awaitSource("an error", func(s sources.Source) bool { return s.Failures > 2 })
 		h.awaitDNS("web", 8000)
 		d.start()
@@ -157,7 +157,7 @@ func TestDockerSlowStop(t *testing.T) {
 		}
 		stop("seen")
 		h.awaitDNS("web", 8001, 8002)
-		h.stop(syscall.SIGUSR2)
+		h.Stop(t, syscall.SIGUSR2)
 		for range 90 { // the engine keeps 256 events, and each of these commands has three
 			d.do("exec", "other", "touch", "/www/health")
 		}

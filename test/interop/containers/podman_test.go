@@ -5,7 +5,6 @@ package containers
 import (
 	"context"
 	"os"
-	"syscall"
 	"testing"
 
 	"consul.internal/test/harness"
@@ -24,8 +23,8 @@ func needLab(t *testing.T) {
 // engine is the Podman that run.sh has set up, or a Docker beside it.
 type engine struct {
 	lab.Program
-	t       *testing.T
-	stopAPI func(syscall.Signal)
+	t      *testing.T
+	daemon *harness.Process // serves the API
 }
 
 // newEngine starts Podman's API. The test's containers are removed at its end.
@@ -42,7 +41,7 @@ func newEngine(t *testing.T) *engine {
 }
 
 func (e *engine) startAPI() {
-	e.stopAPI = e.Serve(e.t, "system", "service", "--time=0", "unix://"+socket)
+	e.daemon = e.Serve(e.t, "system", "service", "--time=0", "unix://"+socket)
 	e.Insist(e.t, "--url=unix://"+socket, "ps")
 }
 

@@ -47,12 +47,6 @@ func (h *host) start(flags ...string) {
 	h.AwaitLeader(h.t)
 }
 
-// stop ends the agent without a leave, by SIGKILL or as the unit does for a restart.
-func (h *host) stop(signal syscall.Signal) {
-	lab.Must(h.t, h.Cmd.Process.Signal(signal))
-	_ = h.Cmd.Wait() // reports the signal
-}
-
 // awaitDNS waits until the agent answers a name with the ports, and returns how long that took.
 func (h *host) awaitDNS(name string, want ...int) time.Duration {
 	h.t.Helper()
@@ -195,9 +189,9 @@ func TestRestartWithoutEngine(t *testing.T) {
 		e.do("run", "-d", "--name=a", "-l", "SERVICE_NAME=web", "-p", "8000:80", "web")
 		h.awaitDNS("web", 8000)
 		_, before := h.catalog()
-		e.stopAPI(syscall.SIGKILL)
+		e.daemon.Stop(t, syscall.SIGKILL)
 		for _, signal := range []syscall.Signal{syscall.SIGUSR2, syscall.SIGKILL} {
-			h.stop(signal)
+			h.Stop(t, signal)
 			h.start()
 			h.awaitSource("an error", func(s sources.Source) bool { return s.Failures > 1 })
 			_, err := h.Call(t.Context(), http.MethodPut, "/v1/agent/reload", "")
@@ -209,7 +203,7 @@ func TestRestartWithoutEngine(t *testing.T) {
 		if all, index := h.catalog(); index != before {
 			t.Errorf("the catalog has %q at index %d; it was %d", all, index, before)
 		}
-		h.stop(syscall.SIGUSR2)
+		h.Stop(t, syscall.SIGUSR2)
 		h.start("-hcl=containers { enabled = false }")
 		h.awaitDNS("web")
 	})
@@ -228,9 +222,9 @@ func TestRandom(t *testing.T) {
 			signal := []syscall.Signal{syscall.SIGKILL, syscall.SIGUSR2}[random.IntN(2)]
 			switch step % 50 { // the agent is down, then both, then the API; later the API alone
 			case 5:
-				h.stop(signal)
+				h.Stop(t, signal)
 			case 10, 35:
-				e.stopAPI(syscall.SIGKILL)
+				e.daemon.Stop(t, syscall.SIGKILL)
 			case 15:
 				h.start()
 			case 20, 40:

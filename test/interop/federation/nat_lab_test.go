@@ -30,11 +30,7 @@ type space struct {
 func newSpace(t *testing.T) space {
 	cmd := exec.Command("sleep", "3600")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET}
-	lab.Must(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // reports the signal
-	})
+	harness.Serve(t, cmd)
 	s := space{t, strconv.Itoa(cmd.Process.Pid)}
 	s.sh("ip link set lo up")
 	return s
@@ -101,10 +97,9 @@ func (b *branch) setPublic(last int) {
 // natAgent is an agent with TLS, a gossip key and ACLs.
 type natAgent struct {
 	space
-	name, ip string
-	command  []string
-	env      []string
-	stop     func(syscall.Signal)
+	harness.Agent
+	name  string
+	flags []string
 }
 
 // agent describes an agent in a namespace. Its name begins with "s" if it is a server.
@@ -115,28 +110,27 @@ func (n *internet) agent(in space, dc, name, ip, hcl string) *natAgent {
 	config := fmt.Sprintf(`
 		datacenter = %q
 		node_name = %q
-		bind_addr = %q
-		client_addr = %[3]q
-		data_dir = "%[4]s/data"
-		server = %[5]v
+		data_dir = "%[3]s/data"
+		server = %[4]v
 		primary_datacenter = "hub"
 		encrypt = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
 		acl { enabled = true, default_policy = "deny", enable_token_persistence = true, enable_token_replication = true }
 		tls { internal_rpc {
-			verify_incoming = true, verify_outgoing = true, verify_server_hostname = true, ca_file = "%[4]s/../consul-agent-ca.pem"
-			cert_file = "%[4]s/%[1]s-%[6]s-consul-0.pem", key_file = "%[4]s/%[1]s-%[6]s-consul-0-key.pem" } }`,
-		dc, name, ip, dir, role == "server", role)
-	return &natAgent{space: in, name: name, ip: ip, command: []string{harness.Binary(n.t), "agent", "-hcl=" + config, "-hcl=" + hcl}}
+			verify_incoming = true, verify_outgoing = true, verify_server_hostname = true, ca_file = "%[3]s/../consul-agent-ca.pem"
+			cert_file = "%[3]s/%[1]s-%[5]s-consul-0.pem", key_file = "%[3]s/%[1]s-%[5]s-consul-0-key.pem" } }`,
+		dc, name, dir, role == "server", role)
+	agent := harness.Agent{Addr: ip, Dir: dir, Prefix: append([]string{"nsenter"}, in.args()...)}
+	return &natAgent{space: in, Agent: agent, name: name, flags: []string{"-hcl=" + config, "-hcl=" + hcl}}
 }
 
 func (a *natAgent) start() *natAgent {
-	a.stop = lab.Program{Path: "nsenter", Env: a.env}.Serve(a.t, a.args(a.command...)...)
+	a.Start(a.t, a.flags...)
 	return a
 }
 
 // consul runs a command once.
 func (a *natAgent) consul(ctx context.Context, command string) (string, error) {
-	env := []string{"env", "CONSUL_HTTP_ADDR=" + a.ip + ":8500", "CONSUL_HTTP_TOKEN=" + natRoot, harness.Binary(a.t)}
+	env := []string{"env", "CONSUL_HTTP_ADDR=" + a.Addr + ":8500", "CONSUL_HTTP_TOKEN=" + natRoot, harness.Binary(a.t)}
 	return a.try(ctx, slices.Concat(env, strings.Fields(command))...)
 }
 
@@ -162,7 +156,7 @@ func (a *natAgent) until(command, pattern string) (out string) {
 
 // dig asks for SRV records once. It returns an error unless the answer has the port.
 func (a *natAgent) dig(ctx context.Context, name string, port int) (stale bool, err error) {
-	out, err := a.try(ctx, "dig", "+tries=1", "+time=2", "@"+a.ip, "-p", "8600", name, "SRV")
+	out, err := a.try(ctx, "dig", "+tries=1", "+time=2", "@"+a.Addr, "-p", "8600", name, "SRV")
 	if err == nil && !regexp.MustCompile(fmt.Sprintf(`SRV\s+\d+ \d+ %d `, port)).MatchString(out) {
 		err = fmt.Errorf("port %d is not in the answer:\n%s", port, out)
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -81,7 +80,7 @@ func TestBranchesBehindNAT(t *testing.T) {
 		}
 	}
 	for _, sv := range hub {
-		survives("hub server "+sv.name+" is killed", func() { sv.stop(syscall.SIGKILL) })
+		survives("hub server "+sv.name+" is killed", func() { sv.Kill(t) })
 		sv.start()
 		serverA.until("federation status", `The primary datacenter is hub.\nNo datacenter`)
 		serverB.until("federation status", `The primary datacenter is hub.\nNo datacenter`)
@@ -104,7 +103,7 @@ func TestLinkThroughProxy(t *testing.T) {
 	b.router.sh("nft 'insert rule ip r through ip daddr 198.51.100.0/24 drop'")
 	lab.Program{Path: "nsenter"}.Serve(t, n.args("tinyproxy", "-d", "-c", config)...)
 	site := n.siteServer(b.space, "branch", "10.0.0.1", `federation { link = ["198.51.100.2"] }`)
-	site.env = []string{"HTTPS_PROXY=http://branch:secret@203.0.1.1:8300", "NO_PROXY=", "no_proxy="}
+	site.Env = []string{"HTTPS_PROXY=http://branch:secret@203.0.1.1:8300", "NO_PROXY=", "no_proxy="}
 	giveTokens(site.start())
 	for _, sv := range hub {
 		sv.current("web.service.branch.consul", 80)

@@ -17,6 +17,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/interop/lab"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 )
@@ -36,18 +37,6 @@ type outageAgent struct {
 
 func (a *outageAgent) start(t *testing.T) { a.Start(t, a.flags...) }
 
-func (a *outageAgent) call(ctx context.Context, method, path, body string) (string, error) {
-	return a.Call(ctx, method, path+"?token="+outageToken, body)
-}
-
-func (a *outageAgent) put(t *testing.T, path, body string) {
-	t.Helper()
-	harness.Eventually(t, path, func(ctx context.Context) error {
-		_, err := a.call(ctx, http.MethodPut, path, body)
-		return err
-	})
-}
-
 // fill registers the services of datacenter dcN. Service i runs on node i%100, and the last one is called "last-of-dcN".
 func (a *outageAgent) fill(t *testing.T, n int) {
 	for node := range outageNodes {
@@ -56,16 +45,17 @@ func (a *outageAgent) fill(t *testing.T, n int) {
 			ops = append(ops, fmt.Sprintf(`{"Service": {"Verb": "set", "Node": "n%d", "Service": {"ID": "s%d", "Service": "s%[2]d",
 				"Tags": ["v1"], "Port": %d}}}`, node, i, 1000+i))
 		}
-		a.put(t, "/v1/txn", "["+strings.Join(ops, ",")+"]")
+		lab.Put(t, &a.Agent, "/v1/txn", "["+strings.Join(ops, ",")+"]")
 	}
-	a.put(t, "/v1/catalog/register", fmt.Sprintf(`{"Node": "n0", "Address": "10.%d.0.0", "Service": {"Service": "last-of-dc%[1]d"}}`, n))
+	lab.Put(t, &a.Agent, "/v1/catalog/register",
+		fmt.Sprintf(`{"Node": "n0", "Address": "10.%d.0.0", "Service": {"Service": "last-of-dc%[1]d"}}`, n))
 }
 
 // awaitCopy waits until the agent's only full copy is current and on disk. It looks no name up.
 func (a *outageAgent) awaitCopy(t *testing.T, dc string) {
 	t.Helper()
 	harness.Eventually(t, "the copy of "+dc+" at "+a.Addr, func(ctx context.Context) error {
-		text, err := a.call(ctx, http.MethodGet, "/v1/agent/full-copies", "")
+		text, err := a.Call(ctx, http.MethodGet, "/v1/agent/full-copies", "")
 		var copies []datacenters.FullCopy
 		if err == nil {
 			err = json.Unmarshal([]byte(text), &copies)
@@ -147,7 +137,7 @@ func TestOutageOfAllServers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			first := harness.Loopback(t)
 			start := func(addr string, flags ...string) *outageAgent {
-				a := &outageAgent{Agent: harness.Agent{Addr: addr}}
+				a := &outageAgent{Agent: harness.Agent{Addr: addr, Token: outageToken}}
 				a.flags = append(flags, "-data-dir=data", "-hcl=primary_datacenter = \"dc1\"\nacl {\n"+acl+"\n}")
 				a.start(t)
 				return a
@@ -159,7 +149,7 @@ func TestOutageOfAllServers(t *testing.T) {
 			servers[0].AwaitLeader(t)
 			client := start("", "-node=client", "-retry-join="+first)
 			remote := start("", "-server", "-bootstrap", "-node=remote", "-datacenter=dc2", "-retry-join-wan="+first)
-			servers[0].put(t, "/v1/config", `{"Kind": "service-resolver", "Name": "alias", "Redirect": {"Service": "s7"}}`)
+			lab.Put(t, &servers[0].Agent, "/v1/config", `{"Kind": "service-resolver", "Name": "alias", "Redirect": {"Service": "s7"}}`)
 			servers[0].fill(t, 1)
 			remote.fill(t, 2)
 			client.awaitCopy(t, "dc1")

@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -21,6 +20,7 @@ import (
 	"testing"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/interop/lab"
 )
 
 const (
@@ -63,18 +63,18 @@ func TestServerTemplate(t *testing.T) {
 			p := startProxy(t)
 			p.await(t, addresses())
 			p.awaitAnswers(t, 15)
-			if log := p.log(t); strings.Contains(log, "DOWN") {
+			if log := p.Output(t); strings.Contains(log, "DOWN") {
 				t.Fatalf("a server went down while all instances were healthy:\n%s", log)
 			}
 			p.reaches(t, addresses())
 
-			put(t, agent, "/v1/agent/check/fail/web-0", "")
+			lab.Put(t, agent, "/v1/agent/check/fail/web-0", "")
 			p.await(t, addresses()[1:])
 			p.reaches(t, addresses()[1:])
-			put(t, agent, "/v1/agent/check/pass/web-0", "")
+			lab.Put(t, agent, "/v1/agent/check/pass/web-0", "")
 			p.await(t, addresses())
 			p.reaches(t, addresses())
-			if log := p.log(t); strings.Count(log, "DOWN") != 1 {
+			if log := p.Output(t); strings.Count(log, "DOWN") != 1 {
 				t.Errorf("want one server to have gone down:\n%s", log)
 			}
 		})
@@ -85,9 +85,9 @@ func TestServerTemplate(t *testing.T) {
 func TestShares(t *testing.T) {
 	network(t)
 	agent := startAgent(t, true, "")
-	put(t, agent, "/v1/config", `{"Kind": "service-resolver", "Name": "web", "Subsets": {
+	lab.Put(t, agent, "/v1/config", `{"Kind": "service-resolver", "Name": "web", "Subsets": {
 		"stable": {"Filter": "Service.ID == \"web-0\" or Service.ID == \"web-1\""}, "canary": {"Filter": "Service.ID == \"web-2\""}}}`)
-	put(t, agent, "/v1/config", `{"Kind": "traffic-policy", "Name": "web",
+	lab.Put(t, agent, "/v1/config", `{"Kind": "traffic-policy", "Name": "web",
 		"Split": [{"Weight": 90, "ServiceSubset": "stable"}, {"Weight": 10, "ServiceSubset": "canary"}]}`)
 	p := startProxy(t)
 	p.await(t, addresses()[:3])
@@ -105,7 +105,7 @@ func TestLimited(t *testing.T) {
 	agent := startAgent(t, false, `dns_config { limit_exempt = ["127.0.0.1"] }`)
 	startProxy(t)
 	line := regexp.MustCompile(`max_udp_size.*` + regexp.QuoteMeta(host))
-	harness.Await(t, "a warning that names the client", func() bool { return line.MatchString(read(t, agent.LogFile())) })
+	harness.Await(t, "a warning that names the client", func() bool { return line.MatchString(agent.Output(t)) })
 }
 
 // addresses returns the addresses of the instances, sorted as text.
@@ -146,70 +146,33 @@ func startAgent(t *testing.T, acls bool, hcl string) *harness.Agent {
   tokens { initial_management = %[1]q  agent = %[1]q  dns = %[2]q }
 }`, management, dnsToken)
 	}
-	a := &harness.Agent{Addr: host}
+	a := &harness.Agent{Addr: host, Token: management}
 	a.Start(t, "-server", "-bootstrap-expect=1", "-node=n1", "-data-dir=data", "-hcl="+hcl)
 	a.AwaitLeader(t)
 	if acls {
-		put(t, a, "/v1/acl/policy",
+		lab.Put(t, a, "/v1/acl/policy",
 			`{"Name": "dns", "Rules": "service \"web\" { policy = \"read\" } node_prefix \"\" { policy = \"read\" }"}`)
-		put(t, a, "/v1/acl/token", fmt.Sprintf(`{"SecretID": %q, "Policies": [{"Name": "dns"}]}`, dnsToken))
+		lab.Put(t, a, "/v1/acl/token", fmt.Sprintf(`{"SecretID": %q, "Policies": [{"Name": "dns"}]}`, dnsToken))
 	}
 	for i, addr := range addresses() {
 		ip, port, _ := strings.Cut(addr, ":")
-		put(t, a, "/v1/agent/service/register", fmt.Sprintf(`{"Name": "web", "ID": "web-%[1]d", "Address": %[2]q, "Port": %[3]s,
+		lab.Put(t, a, "/v1/agent/service/register", fmt.Sprintf(`{"Name": "web", "ID": "web-%[1]d", "Address": %[2]q, "Port": %[3]s,
 			"Check": {"CheckID": "web-%[1]d", "TTL": "1h", "Status": "passing"}}`, i, ip, port))
 	}
 	return a
 }
 
-// put repeats a request until it succeeds: a new leader creates the management token a moment after its election.
-func put(t *testing.T, a *harness.Agent, path, body string) {
-	t.Helper()
-	harness.Eventually(t, path, func(ctx context.Context) error {
-		_, err := a.Call(ctx, http.MethodPut, path+"?token="+management, body)
-		return err
-	})
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 // proxy is a running HAProxy.
-type proxy struct{ socket, logFile string }
+type proxy struct {
+	harness.Process
+	socket string
+}
 
 func startProxy(t *testing.T) *proxy {
-	dir := t.TempDir()
-	p := &proxy{filepath.Join(dir, "sock"), filepath.Join(dir, "log")}
-	file := filepath.Join(dir, "haproxy.cfg")
-	if err := os.WriteFile(file, fmt.Appendf(nil, config, p.socket), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	log, err := os.Create(p.logFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	cmd := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", file)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Wait() // always reports the signal
-		if text := p.log(t); t.Failed() {
-			t.Logf("log of HAProxy:\n%s", text[max(0, len(text)-4096):])
-		}
-	})
+	p := &proxy{socket: filepath.Join(t.TempDir(), "sock")}
+	p.Start(t, exec.Command("haproxy", "-db", "-f", lab.File(t, "haproxy.cfg", fmt.Sprintf(config, p.socket))))
 	return p
 }
-
-func (p *proxy) log(t *testing.T) string { return read(t, p.logFile) }
 
 // command returns the output of a command on HAProxy's socket.
 func (p *proxy) command(line string) (string, error) {

@@ -9,56 +9,18 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"consul.internal/test/harness"
 	"consul.internal/test/interop/lab"
 )
 
-// process is a program that runs until the test ends.
-type process struct {
-	*exec.Cmd
-	log string
-}
-
-func start(t *testing.T, env []string, program string, args ...string) *process {
-	t.Helper()
-	p := &process{exec.Command(program, args...), filepath.Join(t.TempDir(), "log")}
-	log, err := os.Create(p.log)
-	lab.Must(t, err)
-	defer log.Close()
-	p.Env, p.Stdout, p.Stderr = append(os.Environ(), env...), log, log
-	lab.Must(t, p.Start())
-	t.Cleanup(func() {
-		p.stop(syscall.SIGKILL)
-		if text := p.output(); t.Failed() {
-			t.Logf("log of %v:\n%s", p.Args, text[max(0, len(text)-3000):])
-		}
-	})
-	return p
-}
-
-func (p *process) stop(signal syscall.Signal) {
-	if p.ProcessState == nil {
-		_ = p.Process.Signal(signal) // it may have ended by itself
-		_ = p.Wait()                 // reports the signal
-	}
-}
-
-func (p *process) output() string {
-	text, _ := os.ReadFile(p.log) // start has created it
-	return string(text)
-}
-
 // warnings returns the lines of the log that are not information.
-func (p *process) warnings() (lines []string) {
-	for line := range strings.Lines(p.output()) {
+func warnings(t *testing.T, p *harness.Process) (lines []string) {
+	for line := range strings.Lines(p.Output(t)) {
 		if !strings.Contains(line, "[INFO]") {
 			lines = append(lines, line)
 		}
@@ -67,8 +29,8 @@ func (p *process) warnings() (lines []string) {
 }
 
 // peakMB returns the most memory that the process has had.
-func (p *process) peakMB(t *testing.T) int {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Process.Pid))
+func peakMB(t *testing.T, p *harness.Process) int {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 	lab.Must(t, err)
 	kiB, err := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(text)[1]))
 	lab.Must(t, err)
@@ -78,7 +40,7 @@ func (p *process) peakMB(t *testing.T) int {
 // cluster is a real API server with the manifest applied.
 type cluster struct {
 	dir, port string
-	server    *process
+	server    *harness.Process
 	kubectl   lab.Program
 	account   string // a kubeconfig with the token of the manifest's service account
 	client    *http.Client
@@ -91,7 +53,7 @@ func newCluster(t *testing.T, port string) *cluster {
 	kubeconfig := func(token string) string {
 		return lab.File(t, "kubeconfig", lab.Program{Path: "./control-plane.sh"}.Insist(t, "kubeconfig", c.dir, port, token))
 	}
-	start(t, nil, "./control-plane.sh", "etcd", c.dir, port)
+	lab.Program{Path: "./control-plane.sh"}.Serve(t, "etcd", c.dir, port)
 	c.startServer(t)
 	c.kubectl = lab.Program{Path: "kubectl", Env: []string{"HOME=" + c.dir, "KUBECONFIG=" + kubeconfig("admin")}}
 	c.kubectl.Insist(t, "apply", "--warnings-as-errors", "-f", "../../../cmd/consul-kubernetes/manifest.yaml")
@@ -101,14 +63,14 @@ func newCluster(t *testing.T, port string) *cluster {
 
 func (c *cluster) startServer(t *testing.T) {
 	t.Helper()
-	c.server = start(t, nil, "./control-plane.sh", "apiserver", c.dir, c.port)
+	c.server = lab.Program{Path: "./control-plane.sh"}.Serve(t, "apiserver", c.dir, c.port)
 	harness.Eventually(t, "the API server", func(ctx context.Context) error { return c.call(ctx, http.MethodGet, "/readyz", "") })
 }
 
 // sync starts a copy of the program with the rights of the manifest.
-func (c *cluster) sync(t *testing.T, a *harness.Agent, token string, flags ...string) *process {
-	return start(t, []string{"CONSUL_HTTP_TOKEN=" + token}, "consul-kubernetes",
-		append(flags, "-kubeconfig="+c.account, "-http-addr="+a.Addr)...)
+func (c *cluster) sync(t *testing.T, a *harness.Agent, token string, flags ...string) *harness.Process {
+	program := lab.Program{Path: "consul-kubernetes", Env: []string{"CONSUL_HTTP_TOKEN=" + token}}
+	return program.Serve(t, append(flags, "-kubeconfig="+c.account, "-http-addr="+a.Addr)...)
 }
 
 func (c *cluster) call(ctx context.Context, method, path, body string) error {

@@ -121,8 +121,8 @@ func TestScale(t *testing.T) {
 
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		index := lastIndex(t, d)
-		peak = max(peak, first.peakMB(t))
-		first.stop(signal)
+		peak = max(peak, peakMB(t, first))
+		first.Stop(t, signal)
 		began = time.Now()
 		first = c.sync(t, d.Server, "", "-listen=127.0.0.1:8081")
 		compared(t, "8081")
@@ -143,7 +143,7 @@ func TestScale(t *testing.T) {
 		delays = append(delays, answer(t, &client.Agent, "web", address))
 	}
 	slices.Sort(delays)
-	peak = max(peak, first.peakMB(t))
+	peak = max(peak, peakMB(t, first))
 	t.Logf("%d changes are in a client agent's DNS after %v (median), at most %v; peak memory %d MB",
 		len(delays), delays[len(delays)/2], delays[len(delays)-1], peak)
 	if delays[len(delays)-1] > time.Second || peak > 150 {
@@ -170,7 +170,7 @@ func TestServices(t *testing.T) {
 		token := d.Token(t, "sync", `node "k8s-sync" { policy = "write" }
 			service_prefix "" { policy = "write" } service "secret" { policy = "deny" }`)
 		p := c.sync(t, d.Server, token, "-listen=127.0.0.1:8081")
-		defer p.stop(syscall.SIGTERM)
+		defer p.Stop(t, syscall.SIGTERM)
 		all := func() {
 			for name, want := range map[string]string{"web": "10.1.0.1", "headless": "10.1.0.1", "nodes": "10.0.0.1", "balanced": "192.0.2.7"} {
 				answer(t, d.Server, name, want)
@@ -194,18 +194,18 @@ func TestServices(t *testing.T) {
 		if d.Root != "" {
 			want = []string{`lacks permission 'service:write' on \"secret\"`, want[0]}
 		}
-		harness.Await(t, "the warning", func() bool { return strings.Contains(p.output(), "default/headless") })
+		harness.Await(t, "the warning", func() bool { return strings.Contains(p.Output(t), "default/headless") })
 		compared(t, "8081")
 		compared(t, "8081")
-		if got := p.warnings(); !slices.EqualFunc(got, want, strings.Contains) {
+		if got := warnings(t, p); !slices.EqualFunc(got, want, strings.Contains) {
 			t.Errorf("warnings %q, want %q", got, want)
 		}
 		all()
 
 		refused := c.sync(t, d.Server, d.Root, "-consul-node-name=server")
-		p.stop(syscall.SIGTERM)
-		harness.Await(t, "the refusal", func() bool { return strings.Contains(refused.output(), "node server belongs to an agent") })
-		refused.stop(syscall.SIGTERM)
+		p.Stop(t, syscall.SIGTERM)
+		harness.Await(t, "the refusal", func() bool { return strings.Contains(refused.Output(t), "node server belongs to an agent") })
+		refused.Stop(t, syscall.SIGTERM)
 	})
 }
 
@@ -221,7 +221,7 @@ func TestOutages(t *testing.T) {
 	at := new(harness.Agent)
 	at.Start(t, "-node=client", "-data-dir=data", "-retry-join="+d.Server.Addr, "-hcl=disable_coordinates = true")
 	at.AwaitLeader(t)
-	inEast := func(port string) *process {
+	inEast := func(port string) *harness.Process {
 		return east.sync(t, at, "", "-consul-node-name=east", "-critical-after=40s", "-listen=127.0.0.1:"+port)
 	}
 	stays := func(want string, d time.Duration) {
@@ -242,7 +242,7 @@ func TestOutages(t *testing.T) {
 	stays(both, 5*time.Second)
 
 	index, began := lastIndex(t, d), time.Now()
-	first.stop(syscall.SIGKILL)
+	first.Stop(t, syscall.SIGKILL)
 	compared(t, "8082")
 	t.Logf("the second copy has taken over after %v", time.Since(began).Round(time.Millisecond))
 	stays(both, 35*time.Second-time.Since(began))
@@ -250,13 +250,13 @@ func TestOutages(t *testing.T) {
 		t.Errorf("the Raft index has gone from %s to %s", index, now)
 	}
 
-	lab.Must(t, east.server.Process.Signal(syscall.SIGSTOP))
+	lab.Must(t, east.server.Cmd.Process.Signal(syscall.SIGSTOP))
 	t.Logf("the API server hangs: stale after %v", answer(t, at, "web", both+" stale"))
 	stays(both+" stale", 30*time.Second)
-	if lines := second.warnings(); len(lines) != 1 {
+	if lines := warnings(t, second); len(lines) != 1 {
 		t.Errorf("warnings %q", lines)
 	}
-	east.server.stop(syscall.SIGKILL)
+	east.server.Stop(t, syscall.SIGKILL)
 	east.startServer(t)
 	t.Logf("the API server is back: current after %v", answer(t, at, "web", both))
 
@@ -266,8 +266,8 @@ func TestOutages(t *testing.T) {
 	west.apply(t, "/apis/coordination.k8s.io/v1/namespaces/consul-kubernetes/leases/other",
 		"{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: other}}")
 	other := west.sync(t, at, "", "-consul-node-name=east", "-lease=consul-kubernetes/other")
-	harness.Await(t, "the refusal", func() bool { return strings.Contains(other.output(), "belongs to another Kubernetes cluster") })
-	second.stop(syscall.SIGKILL)
+	harness.Await(t, "the refusal", func() bool { return strings.Contains(other.Output(t), "belongs to another Kubernetes cluster") })
+	second.Stop(t, syscall.SIGKILL)
 	stale := answer(t, at, "web", both+" stale")
 	t.Logf("all copies are dead: stale after %v, critical after %v", stale, stale+answer(t, at, "web", "10.2.0.1"))
 	out, _ := lab.Program{Path: harness.Binary(t)}.Try(t.Context(), "doctor", "-http-addr="+at.Addr+":8500") // it finds a fault

@@ -8,12 +8,12 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/hashicorp/consul/api"
@@ -150,29 +150,30 @@ func (p Program) Insist(t *testing.T, args ...string) (out string) {
 	return out
 }
 
-// Serve runs the program until the test ends, or until stop sends it a signal. A failed test prints the end of its output.
-func (p Program) Serve(t *testing.T, args ...string) (stop func(syscall.Signal)) {
+// Serve runs the program until the test ends. A failed test prints the end of its output.
+func (p Program) Serve(t *testing.T, args ...string) *harness.Process {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	Must(t, err)
-	defer log.Close()
-	cmd := p.command(context.Background(), args...)
-	cmd.Stdout, cmd.Stderr = log, log
-	Must(t, cmd.Start())
-	stop = func(signal syscall.Signal) {
-		if cmd.ProcessState == nil {
-			_ = cmd.Process.Signal(signal) // it may have ended by itself
-			_ = cmd.Wait()                 // reports the signal
-		}
-	}
-	t.Cleanup(func() {
-		stop(syscall.SIGKILL)
-		if t.Failed() {
-			text, err := os.ReadFile(log.Name())
-			t.Logf("log of %s: %v\n%s", p.Path, err, text[max(0, len(text)-8<<10):])
-		}
+	return harness.Serve(t, p.command(context.Background(), args...))
+}
+
+// CLI returns the consul command with the address and the token of an agent.
+func CLI(a *harness.Agent) Program {
+	return Program{Path: a.Binary, Env: []string{"CONSUL_HTTP_ADDR=" + a.Addr + ":8500", "CONSUL_HTTP_TOKEN=" + a.Token}}
+}
+
+// Consul repeats a command at an agent until it succeeds, and returns its standard output.
+func Consul(t *testing.T, a *harness.Agent, args ...string) string {
+	t.Helper()
+	return CLI(a).Insist(t, args...)
+}
+
+// Put repeats a request until it succeeds: a new leader creates the management token a moment after its election.
+func Put(t *testing.T, a *harness.Agent, path, body string) {
+	t.Helper()
+	harness.Eventually(t, path, func(ctx context.Context) error {
+		_, err := a.Call(ctx, http.MethodPut, path, body)
+		return err
 	})
-	return stop
 }
 
 // File writes a temporary file and returns its path.

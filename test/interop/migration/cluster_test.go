@@ -157,10 +157,7 @@ func (m *machine) start(binary, config, root string) {
 // stop ends the agent as its unit does.
 func (m *machine) stop() {
 	m.Helper()
-	if err := m.agent.Cmd.Process.Signal(os.Interrupt); err != nil {
-		m.Fatal(err)
-	}
-	_ = m.agent.Cmd.Wait() // a server of Consul that does not leave exits with 1
+	m.agent.Stop(m, os.Interrupt)
 }
 
 // convert runs "consul migrate agent" for the cluster of server.

@@ -48,9 +48,9 @@ func TestAliasOutlivesServers(t *testing.T) {
 			"Port": 5432, "Check": {"CheckID": "up", "TTL": "1h", "Status": "passing"}}`, i+1))
 	}
 	put(&servers[0], "/v1/config", `{"Kind": "service-resolver", "Name": "postgres", "Failover": {"*": {"Datacenters": ["dc2"]}}}`)
-	consul(t, &clients[1], "dns", "zone", "create", "corp.example")
-	consul(t, &clients[1], "dns", "record", "set", "db.corp.example", "ALIAS", "primary.postgres.service.consul")
-	consul(t, &clients[0], "dns", "record", "set", "printer.corp.example", "A", "10.0.0.40")
+	lab.Consul(t, &clients[1], "dns", "zone", "create", "corp.example")
+	lab.Consul(t, &clients[1], "dns", "record", "set", "db.corp.example", "ALIAS", "primary.postgres.service.consul")
+	lab.Consul(t, &clients[0], "dns", "record", "set", "printer.corp.example", "A", "10.0.0.40")
 	awaitDig(t, &clients[0], "db.corp.example", "10.1.0.1", false)
 	awaitDig(t, &clients[1], "db.corp.example", "10.2.0.1", false)
 	awaitDig(t, &clients[1], "printer.corp.example", "10.0.0.40", false) // dc2 has its copy

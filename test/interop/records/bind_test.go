@@ -19,11 +19,6 @@ import (
 	"consul.internal/test/zones"
 )
 
-func consul(t *testing.T, a *harness.Agent, args ...string) string {
-	t.Helper()
-	return lab.Program{Path: a.Binary, Env: []string{"CONSUL_HTTP_ADDR=" + a.Addr + ":8500"}}.Insist(t, args...)
-}
-
 // zoneFile returns a random zone in the format of BIND.
 func zoneFile(t *testing.T, r *rand.Rand, apex string) string {
 	z := zones.New(t, apex, dnszone.Settings{}, "set "+apex+" NS ns.example.net.")
@@ -71,7 +66,7 @@ func TestSameAsBIND(t *testing.T) {
 	for i := range count {
 		file := lab.File(t, "zone", zoneFile(t, r, apex(i)))
 		conf += fmt.Sprintf("zone %q { type primary; file %q; };\n", apex(i), file)
-		consul(t, server, "dns", "zone", "import", "-yes", apex(i), file)
+		lab.Consul(t, server, "dns", "zone", "import", "-yes", apex(i), file)
 	}
 	lab.Program{Path: "named"}.Serve(t, "-g", "-n", "1", "-c", lab.File(t, "named.conf", conf))
 	ask := func(ctx context.Context, at, name string, qtype uint16) (*dns.Msg, error) {

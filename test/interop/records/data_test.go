@@ -64,7 +64,7 @@ func TestSecondariesTakeAllData(t *testing.T) {
 	server := new(harness.Agent)
 	server.Start(t, "-server", "-bootstrap", "-node=server", "-data-dir=data")
 	server.AwaitLeader(t)
-	consul(t, server, "dns", "zone", "create", "-allow-transfer=127.0.0.0/8", apex)
+	lab.Consul(t, server, "dns", "zone", "create", "-allow-transfer=127.0.0.0/8", apex)
 	text := new(strings.Builder)
 	fmt.Fprintln(text, "$TTL 60\n@ NS ns.other.\n@ DNSKEY 257 3 13 AQID\nweb A 10.0.0.1")
 	for i, s := range zones.Doubtful(t) {
@@ -72,7 +72,7 @@ func TestSecondariesTakeAllData(t *testing.T) {
 			fmt.Fprintf(text, "n%d TYPE%d \\# %d %x\n", i, s.Type, len(s.Data[0]), s.Data[0])
 		}
 	}
-	cli := lab.Program{Path: server.Binary, Env: []string{"CONSUL_HTTP_ADDR=" + server.Addr + ":8500"}}
+	cli := lab.CLI(server)
 	if out, err := cli.Try(t.Context(), "dns", "zone", "import", "-yes", apex, lab.File(t, "zone", text.String())); err != nil {
 		t.Fatalf("consul dns zone import failed: %.2000v: %.2000s", err, out)
 	}

@@ -130,7 +130,7 @@ func essence(r *dns.Msg) string {
 func TestSameAsBIND(t *testing.T) {
 	const count, queries = 20, 20_000
 	server, client := serverAndClient(t, "-recursor="+publicAddr)
-	consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
+	lab.Consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
 	primary := func(name, text, more string) string {
 		return fmt.Sprintf("zone %q { type primary; file %q; %s };\n", name, lab.File(t, "zone", text), more)
 	}
@@ -151,13 +151,13 @@ func TestSameAsBIND(t *testing.T) {
 			case own: // BIND forwards below its own zone only where that delegates
 				text := w.records(z, 0)
 				conf += primary(z.name, text+delegations(z, delegated, forwarded, exception), "forwarders { };")
-				consul(t, server, "dns", "zone", "import", "-yes", z.name, lab.File(t, "zone", text+delegations(z, delegated)))
+				lab.Consul(t, server, "dns", "zone", "import", "-yes", z.name, lab.File(t, "zone", text+delegations(z, delegated)))
 			case forwarded:
 				conf += fmt.Sprintf("zone %q { type forward; forward only; forwarders { %s; }; };\n", z.name, z.server)
-				consul(t, server, "dns", "zone", "create", "-forward="+z.server, z.name)
+				lab.Consul(t, server, "dns", "zone", "create", "-forward="+z.server, z.name)
 			case exception:
 				conf += fmt.Sprintf("zone %q { type forward; forward only; forwarders { %s; }; };\n", z.name, publicAddr)
-				consul(t, server, "dns", "zone", "create", "-forward=recursors", z.name)
+				lab.Consul(t, server, "dns", "zone", "create", "-forward=recursors", z.name)
 			}
 		}
 	}
@@ -165,7 +165,7 @@ func TestSameAsBIND(t *testing.T) {
 		named(t, addr, "", others[source])
 	}
 	named(t, bindAddr, "forward only; forwarders { "+publicAddr+"; }; qname-minimization off;", conf)
-	consul(t, server, "dns", "zone", "create", "last.example")
+	lab.Consul(t, server, "dns", "zone", "create", "last.example")
 	awaitAnswer(t, client.Addr+":8600", "last.example", dns.TypeSOA)
 	for _, addr := range []string{publicAddr, firstAddr, secondAddr, bindAddr} {
 		for _, w := range worlds {

@@ -29,10 +29,10 @@ func TestValidatingClient(t *testing.T) {
 	named(t, private, "recursion no;", fmt.Sprintf(`zone "ad.pub.example" { type primary; file %q; };`,
 		lab.File(t, "zone", head+"dc A 10.0.0.10\nout CNAME www.pub.example.\n")))
 	server, client := serverAndClient(t, "-recursor="+public)
-	consul(t, server, "dns", "zone", "import", "-yes", "corp.pub.example",
+	lab.Consul(t, server, "dns", "zone", "import", "-yes", "corp.pub.example",
 		lab.File(t, "zone", "$TTL 60\ndb A 10.0.0.8\nout CNAME www.pub.example.\ngone CNAME gone.pub.example.\n"))
-	consul(t, server, "dns", "zone", "create", "-forward="+private, "ad.pub.example")
-	consul(t, server, "services", "register", "-name=saas", "-address=www.pub.example")
+	lab.Consul(t, server, "dns", "zone", "create", "-forward="+private, "ad.pub.example")
+	lab.Consul(t, server, "services", "register", "-name=saas", "-address=www.pub.example")
 	awaitAnswer(t, public+":53", "www.pub.example", dns.TypeA)
 	awaitAnswer(t, client.Addr+":8600", "saas.service.consul", dns.TypeA)
 	awaitAnswer(t, client.Addr+":8600", "ns.ad.pub.example", dns.TypeA)

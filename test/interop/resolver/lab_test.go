@@ -15,11 +15,6 @@ import (
 	"consul.internal/test/interop/lab"
 )
 
-func consul(t *testing.T, a *harness.Agent, args ...string) string {
-	t.Helper()
-	return lab.Program{Path: a.Binary, Env: []string{"CONSUL_HTTP_ADDR=" + a.Addr + ":8500"}}.Insist(t, args...)
-}
-
 // serverAndClient starts a datacenter. The flags are for the client agent.
 func serverAndClient(t *testing.T, flags ...string) (server, client *harness.Agent) {
 	server, client = new(harness.Agent), new(harness.Agent)

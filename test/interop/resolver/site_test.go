@@ -80,10 +80,10 @@ func TestOnlyResolver(t *testing.T) {
 		fmt.Sprintf("-hcl=dns_config { recursor_ca_file = %q }", overTLS(t, tlsAddr)),
 	}
 	server, client := serverAndClient(t, flags...)
-	consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
-	consul(t, server, "dns", "zone", "create", "corp.example")
-	consul(t, server, "dns", "record", "set", "printer.corp.example", "A", "10.0.0.40")
-	consul(t, server, "dns", "zone", "create", "-forward="+controllerAddr, "ad.corp.example")
+	lab.Consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
+	lab.Consul(t, server, "dns", "zone", "create", "corp.example")
+	lab.Consul(t, server, "dns", "record", "set", "printer.corp.example", "A", "10.0.0.40")
+	lab.Consul(t, server, "dns", "zone", "create", "-forward="+controllerAddr, "ad.corp.example")
 
 	// Kerberos knows only the realm, so it must find the domain controller by the SRV records that glibc gets.
 	kerberos := lab.File(t, "krb5.conf", "[libdefaults]\ndefault_realm = AD.CORP.EXAMPLE\ndns_lookup_kdc = true\nrdns = false\n")
@@ -113,8 +113,7 @@ func TestOnlyResolver(t *testing.T) {
 	findAll("first.ad.corp.example")
 
 	server.Kill(t)
-	lab.Must(t, client.Cmd.Process.Signal(syscall.SIGTERM))
-	_ = client.Cmd.Wait() // the exit code does not matter
+	client.Stop(t, syscall.SIGTERM)
 	client.Start(t, append([]string{"-node=client", "-data-dir=data", "-retry-join=" + server.Addr}, flags...)...)
 	findAll("second.ad.corp.example")
 }
@@ -125,7 +124,7 @@ func TestSignedUpdateIsPassedOn(t *testing.T) {
 	file := lab.File(t, "zone", "$TTL 60\n@ SOA ns h 1 60 60 600 0\n@ NS ns\nns A "+addr+"\n")
 	named(t, addr, "recursion no;", fmt.Sprintf(`%s zone "dyn.example" { type primary; file %q; allow-update { key k; 127/8; }; };`, key, file))
 	server, client := serverAndClient(t)
-	consul(t, server, "dns", "zone", "create", "-forward="+addr, "dyn.example")
+	lab.Consul(t, server, "dns", "zone", "create", "-forward="+addr, "dyn.example")
 	awaitAnswer(t, client.Addr+":8600", "ns.dyn.example", dns.TypeA)
 	update := func(host string) string {
 		return lab.File(t, "update", fmt.Sprintf("server %s 8600\nupdate add %s.dyn.example 60 A 10.0.0.1\nsend\n", client.Addr, host))
@@ -148,7 +147,7 @@ func TestResolved(t *testing.T) {
 	lab.Program{Path: "sh"}.Insist(t, "-ec", "ip link add lan type veth peer name peer; ip address add 10.47.0.1/24 dev lan; "+
 		"ip link set peer up; ip link set lan up")
 	server, client := serverAndClient(t, "-recursor="+siteAddr)
-	consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
+	lab.Consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
 	page, err := os.ReadFile("../../../docs/guides/forwarding.md")
 	lab.Must(t, err)
 	_, file, _ := strings.Cut(string(page), "file=/etc/systemd/resolved.conf.d/consul.conf\n")

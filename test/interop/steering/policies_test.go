@@ -21,11 +21,11 @@ func TestSpill(t *testing.T) {
 	}
 	s.register(t, "web", "10.2.0.1", "b", 1)
 	s.register(t, "web", "10.3.0.1", "c", 1)
-	s.put(t, "/v1/config", `{"Kind": "traffic-policy", "Name": "web", "Prefer": "zone", "SpillBelow": 70, "Answers": 1}`)
+	lab.Put(t, s.client, "/v1/config", `{"Kind": "traffic-policy", "Name": "web", "Prefer": "zone", "SpillBelow": 70, "Answers": 1}`)
 	await(t, s.client, web, "10.1.0.0")
 	for _, tt := range [][2]int{{10, 100}, {7, 100}, {5, 71}, {2, 29}, {0, 0}} {
 		for i := tt[0]; i < 10; i++ {
-			s.put(t, fmt.Sprint("/v1/agent/check/fail/10.1.0.", i), "")
+			lab.Put(t, s.client, fmt.Sprint("/v1/agent/check/fail/10.1.0.", i), "")
 		}
 		wantShare(t, fmt.Sprintf("own zone with %d healthy", tt[0]), askOften(t, s.client, web), "10.1.", float64(tt[1]))
 	}
@@ -34,7 +34,7 @@ func TestSpill(t *testing.T) {
 func TestSticky(t *testing.T) {
 	const lost = "10.1.0.3"
 	s := startSites(t, 1)[0]
-	s.put(t, "/v1/config", `{"Kind": "traffic-policy", "Name": "web", "Sticky": true}`)
+	lab.Put(t, s.client, "/v1/config", `{"Kind": "traffic-policy", "Name": "web", "Sticky": true}`)
 	for i := range 10 {
 		s.register(t, "web", fmt.Sprint("10.1.0.", i), "a", 1)
 	}
@@ -47,7 +47,7 @@ func TestSticky(t *testing.T) {
 		return all
 	}
 	before := answers(s.server)
-	s.put(t, "/v1/agent/check/fail/"+lost, "")
+	lab.Put(t, s.client, "/v1/agent/check/fail/"+lost, "")
 	moved := 0
 	for client, now := range answers(s.client) {
 		if now != before[client] {
@@ -69,10 +69,11 @@ func TestDrainWithoutThePrimary(t *testing.T) {
 	sites := startSites(t, 3)
 	sites[1].register(t, "web", "10.2.0.1", "a", 1)
 	sites[2].register(t, "web", "10.3.0.1", "a", 1)
-	sites[0].put(t, "/v1/config", `{"Kind": "traffic-policy", "Name": "web", "Failover": ["dc2", "dc3"],
+	lab.Put(t, sites[0].client, "/v1/config", `{"Kind": "traffic-policy", "Name": "web", "Failover": ["dc2", "dc3"],
 		"Split": [{"Weight": 1, "Datacenter": "dc2"}]}`)
 	// In dc2 the policy of web changes no answer yet, so a later one shows that it has been replicated.
-	sites[0].put(t, "/v1/config", `{"Kind": "traffic-policy", "Name": "later", "Split": [{"Weight": 1, "Service": "web", "Datacenter": "dc3"}]}`)
+	lab.Put(t, sites[0].client, "/v1/config",
+		`{"Kind": "traffic-policy", "Name": "later", "Split": [{"Weight": 1, "Service": "web", "Datacenter": "dc3"}]}`)
 	agents := []*harness.Agent{sites[1].server, sites[1].client, sites[2].server, sites[2].client}
 	for _, a := range agents {
 		await(t, a, web, "10.2.0.1")

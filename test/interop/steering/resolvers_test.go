@@ -44,8 +44,9 @@ func TestResolvers(t *testing.T) {
 	home.register(t, "split", "10.99.91.2", "a", 1)
 	home.register(t, "split", "10.99.91.3", "a", 1)
 	sites[1].register(t, "split", "10.99.10.2", "a", 1)
-	home.put(t, "/v1/config", `{"Kind": "traffic-policy", "Name": "weighted", "Weighted": true}`)
-	home.put(t, "/v1/config", `{"Kind": "traffic-policy", "Name": "split", "Split": [{"Weight": 90}, {"Weight": 10, "Datacenter": "dc2"}]}`)
+	lab.Put(t, home.client, "/v1/config", `{"Kind": "traffic-policy", "Name": "weighted", "Weighted": true}`)
+	lab.Put(t, home.client, "/v1/config",
+		`{"Kind": "traffic-policy", "Name": "split", "Split": [{"Weight": 90}, {"Weight": 10, "Datacenter": "dc2"}]}`)
 	await(t, home.client, "split.service.consul", "10.99.10.2")
 	await(t, home.client, "weighted.service.consul", "10.99.10.1")
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"net/http"
 	"os/exec"
 	"slices"
 	"strings"
@@ -56,18 +55,10 @@ func startSites(t *testing.T, n int) (sites []site) {
 	return sites
 }
 
-func (s site) put(t *testing.T, path, body string) {
-	t.Helper()
-	harness.Eventually(t, path, func(ctx context.Context) error {
-		_, err := s.client.Call(ctx, http.MethodPut, path, body)
-		return err
-	})
-}
-
 // register adds an instance at the client agent. Its check has the instance's address as its ID.
 func (s site) register(t *testing.T, service, address, zone string, weight int) {
 	t.Helper()
-	s.put(t, "/v1/agent/service/register", fmt.Sprintf(`{"Name": %[1]q, "ID": "%[1]s-%[2]s", "Address": %[2]q, "Port": 80,
+	lab.Put(t, s.client, "/v1/agent/service/register", fmt.Sprintf(`{"Name": %[1]q, "ID": "%[1]s-%[2]s", "Address": %[2]q, "Port": 80,
 		"Locality": {"Zone": %[3]q}, "Weights": {"Passing": %[4]d, "Warning": 1},
 		"Check": {"CheckID": %[2]q, "TTL": "1h", "Status": "passing"}}`, service, address, zone, weight))
 }

@@ -88,7 +88,7 @@ func TestSameAsBIND(t *testing.T) {
 	for i := range count {
 		apex := fmt.Sprintf("z%d.example", i)
 		file := lab.File(t, "zone", "@ 60 SOA ns0.example.net. h.example.net. 1 60 60 600 10\n@ 60 NS ns0.example.net.\n")
-		consul(t, &s.client, "dns", "zone", "import", "-yes", apex, file)
+		lab.Consul(t, &s.client, "dns", "zone", "import", "-yes", apex, file)
 		scope, policy := []string{"-type=ANY"}, "grant KEY zonesub ANY;"
 		if i%2 == 1 {
 			scope = []string{"-name=a." + apex, "-name=*.b." + apex, "-name=*.c." + apex, "-type=A", "-type=CNAME", "-type=TXT", "-type=MX"}

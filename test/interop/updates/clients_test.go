@@ -24,11 +24,6 @@ import (
 	"consul.internal/test/interop/lab"
 )
 
-func consul(t *testing.T, a *harness.Agent, args ...string) string {
-	t.Helper()
-	return lab.Program{Path: a.Binary, Env: []string{"CONSUL_HTTP_ADDR=" + a.Addr + ":8500"}}.Insist(t, args...)
-}
-
 // site is a datacenter with one server and one client agent. Both answer DNS on port 53.
 type site struct{ server, client harness.Agent }
 
@@ -54,7 +49,7 @@ func startSites(t *testing.T, n int) []site {
 
 func newKey(t *testing.T, a *harness.Agent, args ...string) (k dnszone.TSIGKey) {
 	t.Helper()
-	lab.Must(t, json.Unmarshal([]byte(consul(t, a, append([]string{"dns", "key", "create", "-format=json"}, args...)...)), &k))
+	lab.Must(t, json.Unmarshal([]byte(lab.Consul(t, a, append([]string{"dns", "key", "create", "-format=json"}, args...)...)), &k))
 	return k
 }
 
@@ -84,13 +79,13 @@ func TestClients(t *testing.T) {
 	sites := startSites(t, 2)
 	near, far := &sites[0].client, &sites[1].client
 	for _, zone := range []string{"corp.example", "10.in-addr.arpa"} {
-		consul(t, far, "dns", "zone", "create", zone)
+		lab.Consul(t, far, "dns", "zone", "create", zone)
 	}
-	consul(t, far, "dns", "zone", "create", "-fall-through", "public.example")
+	lab.Consul(t, far, "dns", "zone", "create", "-fall-through", "public.example")
 	for _, a := range []*harness.Agent{near, far} {
 		await(t, a, "public.example", dns.TypeSOA, "ns.consul.")
 	}
-	file := lab.File(t, "key", consul(t, far, "dns", "key", "create", "-zone=corp.example", "file"))
+	file := lab.File(t, "key", lab.Consul(t, far, "dns", "key", "create", "-zone=corp.example", "file"))
 	nsupdate := func(t *testing.T, script string, args ...string) error {
 		_, err := lab.Program{Path: "nsupdate"}.Try(t.Context(), append(args, lab.File(t, "script", script+"\nsend\n"))...)
 		return err
@@ -180,7 +175,7 @@ func certbot(t *testing.T, writes, asks *harness.Agent) {
 	if found, _ := filepath.Glob(dir + "/live/*/cert.pem"); len(found) != 1 {
 		t.Error("certbot has saved no certificate")
 	}
-	if left := consul(t, writes, "dns", "zone", "export", "public.example"); strings.Contains(left, "_acme") {
+	if left := lab.Consul(t, writes, "dns", "zone", "export", "public.example"); strings.Contains(left, "_acme") {
 		t.Errorf("the challenge was not deleted:\n%s", left)
 	}
 }

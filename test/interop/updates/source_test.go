@@ -77,16 +77,16 @@ func (s source) run(t *testing.T) {
 	}
 	lab.Must(t, os.WriteFile(filepath.Join(dir, "zone"), []byte(text), 0o600))
 	at, conf := addr+":5300", lab.File(t, "conf", fill(s.conf))
-	start := func() func(syscall.Signal) {
-		stop := lab.Program{Path: s.program}.Serve(t, append(s.args, conf)...)
+	start := func() *harness.Process {
+		process := lab.Program{Path: s.program}.Serve(t, append(s.args, conf)...)
 		harness.Eventually(t, "a transfer", func(context.Context) error {
 			_, err := transferred(k, at)
 			return err
 		})
-		return stop
+		return process
 	}
-	stop := start()
-	out := consul(t, far, "dns", "zone", "create", "-primary="+at, "-key-file="+lab.File(t, "key", fill(s.keyFile)), k.Zone)
+	process := start()
+	out := lab.Consul(t, far, "dns", "zone", "create", "-primary="+at, "-key-file="+lab.File(t, "key", fill(s.keyFile)), k.Zone)
 	if !strings.Contains(out, "It has 1001 records") {
 		t.Errorf("the command says %q", out)
 	}
@@ -102,11 +102,11 @@ func (s source) run(t *testing.T) {
 			sites[0].server.Kill(t)
 			sites[0].server.Start(t, append(siteFlags(0), "-server", "-bootstrap", "-node=server")...)
 		case i/step%2 == 0:
-			stop(syscall.SIGKILL)
-			stop = start()
+			process.Stop(t, syscall.SIGKILL)
+			process = start()
 		case i/step%4 == 1:
-			stop(syscall.SIGTERM)
-			stop = start()
+			process.Stop(t, syscall.SIGTERM)
+			process = start()
 		default:
 			harness.Eventually(t, "the same zone", func(context.Context) error { return sameZone(k, at, far, names) })
 		}
@@ -114,7 +114,7 @@ func (s source) run(t *testing.T) {
 	harness.Eventually(t, "the same zone", func(context.Context) error { return sameZone(k, at, far, names) })
 
 	var z dnszone.Description
-	lab.Must(t, json.Unmarshal([]byte(consul(t, far, "dns", "zone", "status", "-format=json", k.Zone)), &z))
+	lab.Must(t, json.Unmarshal([]byte(lab.Consul(t, far, "dns", "zone", "status", "-format=json", k.Zone)), &z))
 	if z.Copy.State(time.Now()) != dnszone.CopyOK || !z.Copy.Signed || z.Copy.LeftOut > 0 {
 		t.Errorf("the status is %+v", z.Copy)
 	}

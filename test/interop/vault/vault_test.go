@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"syscall"
 	"testing"
 
 	"consul.internal/test/harness"
@@ -43,13 +42,13 @@ service_registration "consul" {
 // server is a server of Vault with its own client agent.
 type server struct {
 	lab.Program
-	port  int
-	agent *lab.Client
-	stop  func(syscall.Signal)
-	file  string
+	port    int
+	agent   *lab.Client
+	process *harness.Process
+	file    string
 }
 
-func (s *server) start(t *testing.T) { s.stop = s.Serve(t, "server", "-config="+s.file) }
+func (s *server) start(t *testing.T) { s.process = s.Serve(t, "server", "-config="+s.file) }
 
 func TestVault(t *testing.T) {
 	lab.Both(t, func(t *testing.T, d *lab.Datacenter) {
@@ -99,7 +98,7 @@ func TestVault(t *testing.T) {
 		a.Insist(t, "kv", "put", "secret/app", "color=red")
 
 		t.Log("the active server is killed")
-		a.stop(syscall.SIGKILL)
+		a.process.Kill(t)
 		named("active", b)
 		holds(b, "red", "green")
 		a.start(t)
