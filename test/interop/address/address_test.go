@@ -100,7 +100,7 @@ func testEvents(t *testing.T, vrrp bool) {
 	t.Parallel()
 	s := newSite(t, vrrp)
 	signal := func(sig syscall.Signal) func(*host) {
-		return func(h *host) { lab.Must(t, h.agent.Process.Signal(sig)) }
+		return func(h *host) { lab.Must(t, h.agent.Cmd.Process.Signal(sig)) }
 	}
 	// The port keeps its carrier, as when the cable is pulled behind a switch.
 	port := func(setting string) func(*host) {
@@ -122,7 +122,7 @@ func testEvents(t *testing.T, vrrp bool) {
 		{"one agent is stale", cut("add"), cut("del"), 0, true},
 		{"the unit crashes", func(h *host) { kill(h.unit) }, (*host).startUnit, 0, false},
 		{"the unit stops", func(h *host) { lab.Must(t, h.unit.Process.Signal(syscall.SIGTERM)) }, (*host).startUnit, 0, true},
-		{"all servers are lost", func(*host) { kill(s.server.agent) }, func(h *host) { h.await("stale", 50) }, 0, false},
+		{"all servers are lost", func(*host) { s.server.agent.Kill(t) }, func(h *host) { h.await("stale", 50) }, 0, false},
 	} {
 		h := s.settle(t)
 		var agents []string

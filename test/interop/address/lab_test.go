@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -20,24 +21,17 @@ import (
 type host struct {
 	t             *testing.T
 	name, pid     string
-	agent, unit   *exec.Cmd
+	agent         harness.Agent
+	unit          *exec.Cmd
 	flags, shares []string // the arguments of the agent and of consul dns announce
 }
 
-// start runs a program until the test ends. A failed test prints the end of its output.
+// start runs a program in a process group, so that its children also end with the test.
 func start(t *testing.T, namespaces uintptr, args ...string) *exec.Cmd {
-	log, err := os.Create(t.TempDir() + "/log")
-	lab.Must(t, err)
-	defer log.Close()
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Unshareflags: namespaces, Setpgid: true}
-	lab.Must(t, cmd.Start())
-	t.Cleanup(func() {
-		kill(cmd)
-		if text, _ := os.ReadFile(log.Name()); t.Failed() && len(text) > 0 {
-			t.Logf("%.30q:\n%s", args, text[max(0, len(text)-1500):])
-		}
-	})
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: namespaces, Setpgid: true}
+	harness.Serve(t, cmd)
+	t.Cleanup(func() { kill(cmd) })
 	return cmd
 }
 
@@ -51,13 +45,14 @@ func kill(cmd *exec.Cmd) {
 func newHost(t *testing.T, name string) *host {
 	holder := start(t, syscall.CLONE_NEWNET|syscall.CLONE_NEWNS, "sleep", "3600")
 	h := &host{t: t, name: name, pid: strconv.Itoa(holder.Process.Pid)}
+	h.agent = harness.Agent{OwnNetwork: true, Prefix: []string{"nsenter", "-t", h.pid, "-n", "-m", "-w"}}
 	h.sh(`mount -t tmpfs tmpfs /run; mkdir /run/bird /run/consul-address
 		ip link set lo up; echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad`)
 	return h
 }
 
 func (h *host) start(args ...string) *exec.Cmd {
-	return start(h.t, 0, append([]string{"nsenter", "-t", h.pid, "-n", "-m", "-w"}, args...)...)
+	return start(h.t, 0, slices.Concat(h.agent.Prefix, args)...)
 }
 
 func (h *host) try(ctx context.Context, script string) (string, error) {
@@ -81,10 +76,10 @@ func (h *host) plug(name string, network, number int) *host {
 }
 
 func (h *host) startAgent() {
-	if h.agent != nil {
-		_ = h.agent.Wait() // reports the signal
+	if h.agent.Cmd != nil {
+		_ = h.agent.Cmd.Wait() // reports the signal
 	}
-	h.agent = h.start(append([]string{harness.Binary(h.t), "agent", "-node=" + h.name, "-data-dir=/run/data"}, h.flags...)...)
+	h.agent.Start(h.t, append([]string{"-node=" + h.name, "-data-dir=/run/data"}, h.flags...)...)
 }
 
 func (h *host) startUnit() {

@@ -52,7 +52,7 @@ func newSite(t *testing.T) *site {
 func (s *site) start(name string) {
 	h := s.hosts[name]
 	args := []string{
-		harness.Binary(s.t), "agent", "-node=" + name, "-bind=" + h.Addr().String(), "-data-dir=" + filepath.Join(s.rig.Dir(), "data-"+name),
+		"-node=" + name, "-bind=" + h.Addr().String(), "-data-dir=" + filepath.Join(s.rig.Dir(), "data-"+name),
 		"-retry-join=" + s.hosts["s1"].Addr().String(), "-retry-interval=1s",
 	}
 	if name[0] == 's' {
@@ -60,8 +60,9 @@ func (s *site) start(name string) {
 	} else {
 		args = append(args, `-hcl=external_checks { enabled = true, allow = ["10.20.0.0/16"] }`)
 	}
+	agent := harness.Agent{OwnNetwork: true, Dir: s.rig.Dir()}
 	var err error
-	s.agents[name], err = h.Start(args...)
+	s.agents[name], err = h.StartCmd(agent.Command(s.t, args...))
 	lab.Must(s.t, err)
 }
 

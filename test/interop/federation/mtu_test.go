@@ -53,7 +53,7 @@ func (n *narrowPath) limit(there, back int) {
 func (n *narrowPath) start(withTLS bool, flags ...string) {
 	for i, h := range n.hosts {
 		args := []string{
-			harness.Binary(n.t), "agent", "-server", "-bootstrap", "-node=server", "-datacenter=" + h.Name(), "-bind=" + h.Addr().String(),
+			"-server", "-bootstrap", "-node=server", "-datacenter=" + h.Name(), "-bind=" + h.Addr().String(),
 			"-data-dir=" + filepath.Join(n.dir, h.Name()), `-hcl=primary_datacenter = "dc1"`,
 		}
 		if withTLS {
@@ -64,8 +64,9 @@ func (n *narrowPath) start(withTLS bool, flags ...string) {
 		if i == 1 {
 			args = append(args, flags...)
 		}
+		agent := harness.Agent{OwnNetwork: true, Dir: n.rig.Dir()}
 		var err error
-		n.servers[i], err = h.Start(args...)
+		n.servers[i], err = h.StartCmd(agent.Command(n.t, args...))
 		lab.Must(n.t, err)
 		n.await(i, " leader ", "operator", "raft", "list-peers")
 	}
