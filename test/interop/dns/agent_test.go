@@ -1,7 +1,6 @@
 package dns
 
 import (
-	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -10,9 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
-	"io"
 	"math/big"
-	mrand "math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -22,30 +19,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
-
-// binary is the path of the consul binary, which the Makefile builds.
-var binary = os.Getenv("CONSUL_BINARY")
-
-func TestMain(m *testing.M) { os.Exit(run(m)) }
-
-func run(m *testing.M) int {
-	if binary == "" {
-		fmt.Fprintln(os.Stderr, "CONSUL_BINARY is not set; run make interop-dns")
-		return 1
-	}
-	return m.Run()
-}
-
-// needs skips the test if a program is not installed.
-func needs(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, p := range programs {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("NOT TESTED: %s is not installed (make interop-dns installs it on Debian, as root)", p)
-		}
-	}
-}
 
 // root skips the test unless it runs as root.
 func root(t *testing.T) {
@@ -55,18 +31,12 @@ func root(t *testing.T) {
 	}
 }
 
-// loopback returns a random address in 127.0.0.0/8, so that parallel tests hardly ever
-// collide.
-func loopback() string {
-	return fmt.Sprintf("127.%d.%d.%d", 64+mrand.IntN(64), 1+mrand.IntN(254), 1+mrand.IntN(254))
-}
-
 // place returns the address and port for a program to listen on. BIND accepts only
 // addresses that are assigned to an interface.
 func place(t *testing.T, program string) (addr, port string) {
 	t.Helper()
 	if program != "named" {
-		return loopback(), "53"
+		return harness.Loopback(t), "53"
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -82,44 +52,10 @@ func place(t *testing.T, program string) (addr, port string) {
 	return "127.0.0.1", port
 }
 
-// start runs a program until the test ends and returns the path of its log. If the test
-// fails, it prints the log.
-func start(t *testing.T, name string, args ...string) (log string) {
-	t.Helper()
-	log = filepath.Join(t.TempDir(), "log")
-	out, err := os.Create(log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(name, args...)
-	cmd.Stdout, cmd.Stderr = out, out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have ended by itself
-		_ = cmd.Wait()
-		_ = out.Close()
-		if t.Failed() {
-			t.Logf("output of %s:\n%s", filepath.Base(name), tail(log))
-		}
-	})
-	return log
-}
-
-func tail(file string) []byte {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return []byte(err.Error())
-	}
-	return text[max(0, len(text)-8<<10):]
-}
-
 // agent is a consul server process.
 type agent struct {
-	t    *testing.T
-	addr string
-	log  string
+	harness.Agent
+	t *testing.T
 }
 
 // newAgent starts an agent with DNS on port 53, DNS over TLS and HTTPS.
@@ -134,9 +70,8 @@ node_name = "n1"
 ports { dns = 53 dns_tls = 853 https = 8501 grpc = -1 serf_wan = -1 }
 tls { https { cert_file = %q key_file = %q } }
 %s`, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), config))
-	a := &agent{t: t, addr: addr}
-	a.log = start(t, binary, "agent", "-server", "-bootstrap-expect=1", "-data-dir="+filepath.Join(dir, "data"),
-		"-bind="+addr, "-client="+addr, "-log-level=debug", "-config-file="+filepath.Join(dir, "agent.hcl"))
+	a := &agent{harness.Agent{Addr: addr, Dir: dir}, t}
+	a.Start(t, "-server", "-bootstrap-expect=1", "-data-dir=data", "-log-level=debug", "-config-file=agent.hcl")
 	poll(t, "the node in the catalog", func() string {
 		return a.dig("n1.node.consul", "A")
 	}, addr)
@@ -153,17 +88,8 @@ func write(t *testing.T, file string, text []byte) {
 // put sends a PUT request that must succeed.
 func (a *agent) put(path, body string) {
 	a.t.Helper()
-	req, err := http.NewRequestWithContext(a.t.Context(), http.MethodPut, "http://"+a.addr+":8500"+path, strings.NewReader(body))
-	if err != nil {
+	if _, err := a.Call(a.t.Context(), http.MethodPut, path, body); err != nil {
 		a.t.Fatal(err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
-		a.t.Fatalf("request for %s = %s %s, want 200", path, resp.Status, text)
 	}
 }
 
@@ -181,17 +107,13 @@ func (a *agent) fail(name string) {
 }
 
 func (a *agent) dig(args ...string) string {
-	return dig(a.t, append([]string{"@" + a.addr}, args...)...)
+	return dig(a.t, append([]string{"@" + a.Addr}, args...)...)
 }
 
 // logged returns how often a text occurs in the agent's log.
 func (a *agent) logged(text string) int {
 	a.t.Helper()
-	log, err := os.ReadFile(a.log)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return bytes.Count(log, []byte(text))
+	return strings.Count(a.Output(a.t), text)
 }
 
 // dig returns the data of the answers, sorted, or the response code if there are none.
@@ -230,15 +152,12 @@ func output(t *testing.T, name string, args ...string) string {
 // poll repeats ask until it returns want.
 func poll(t *testing.T, what string, ask func() string, want string) {
 	t.Helper()
-	deadline := time.Now().Add(30 * time.Second) // enough for a busy machine
-	got := ""
-	for time.Now().Before(deadline) {
-		if got = ask(); got == want {
-			return
+	harness.Within(t, 30*time.Second, what, func() error {
+		if got := ask(); got != want {
+			return fmt.Errorf("got %q, want %q", got, want)
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	t.Fatalf("%s: got %q, want %q", what, got, want)
+		return nil
+	})
 }
 
 // certificate returns a self-signed certificate and its key.

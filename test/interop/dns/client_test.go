@@ -5,14 +5,16 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // TestClients checks that common DNS tools can query the agent over every transport
 // that they support.
 func TestClients(t *testing.T) {
 	root(t)
-	needs(t, "dig")
-	a := newAgent(t, loopback(), "")
+	harness.Need(t, "dig")
+	a := newAgent(t, harness.Loopback(t), "")
 	a.register("web", "10.1.1.2")
 	poll(t, "the service", func() string { return a.dig("web.service.consul", "A") }, "10.1.1.2")
 	const name = "web.service.consul"
@@ -41,10 +43,10 @@ func TestClients(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			needs(t, tt.argv[0])
+			harness.Need(t, tt.argv[0])
 			args := make([]string, len(tt.argv)-1)
 			for i, arg := range tt.argv[1:] {
-				args[i] = strings.ReplaceAll(arg, "ADDR", a.addr)
+				args[i] = strings.ReplaceAll(arg, "ADDR", a.Addr)
 			}
 			if out := output(t, tt.argv[0], args...); !regexp.MustCompile(tt.want).MatchString(out) {
 				t.Errorf("want %s in\n%s", tt.want, out)
@@ -52,9 +54,9 @@ func TestClients(t *testing.T) {
 		})
 	}
 	t.Run("getent", func(t *testing.T) {
-		needs(t, "getent", "unshare", "mount")
+		harness.Need(t, "getent", "unshare", "mount")
 		conf := filepath.Join(t.TempDir(), "resolv.conf")
-		write(t, conf, []byte("nameserver "+a.addr+"\noptions timeout:2 attempts:2\nsearch service.consul\n"))
+		write(t, conf, []byte("nameserver "+a.Addr+"\noptions timeout:2 attempts:2\nsearch service.consul\n"))
 		libc := func(args string) string {
 			return output(t, "unshare", "-m", "sh", "-c", "mount --bind "+conf+" /etc/resolv.conf && exec getent "+args)
 		}

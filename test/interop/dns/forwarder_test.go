@@ -3,24 +3,28 @@ package dns
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // TestForwarder checks that resolvers that forward the domain to the agent return its
 // answers, negative ones included, and follow changes.
 func TestForwarder(t *testing.T) {
 	root(t)
-	needs(t, "dig")
-	a := newAgent(t, loopback(), "")
+	harness.Need(t, "dig")
+	a := newAgent(t, harness.Loopback(t), "")
 	tests := []struct {
 		program string
 		start   func(t *testing.T, dir, own, port string)
 	}{
 		{"dnsmasq", func(t *testing.T, dir, own, port string) {
-			start(t, "dnsmasq", "--keep-in-foreground", "--log-facility=-", "--log-queries", "--no-resolv", "--no-hosts", "--conf-file=/dev/null",
-				"--user=", "--pid-file=", "--bind-interfaces", "--listen-address="+own, "--port="+port, "--server=/consul/"+a.addr)
+			harness.Serve(t, exec.Command("dnsmasq", "--keep-in-foreground", "--log-facility=-", "--log-queries",
+				"--no-resolv", "--no-hosts", "--conf-file=/dev/null",
+				"--user=", "--pid-file=", "--bind-interfaces", "--listen-address="+own, "--port="+port, "--server=/consul/"+a.Addr))
 		}},
 		{"unbound", func(t *testing.T, dir, own, port string) {
 			conf := filepath.Join(dir, "unbound.conf")
@@ -43,8 +47,8 @@ remote-control:
 forward-zone:
   name: "consul."
   forward-addr: %[3]s@53
-`, own, dir, a.addr, port))
-			start(t, "unbound", "-d", "-p", "-c", conf)
+`, own, dir, a.Addr, port))
+			harness.Serve(t, exec.Command("unbound", "-d", "-p", "-c", conf))
 		}},
 		{"named", func(t *testing.T, dir, own, port string) {
 			conf := filepath.Join(dir, "named.conf")
@@ -62,13 +66,13 @@ options {
 };
 controls { };
 zone "consul" { type forward; forward only; forwarders { %[3]s port 53; }; };
-`, dir, own, a.addr, port))
-			start(t, "named", "-g", "-c", conf)
+`, dir, own, a.Addr, port))
+			harness.Serve(t, exec.Command("named", "-g", "-c", conf))
 		}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.program, func(t *testing.T) {
-			needs(t, tt.program)
+			harness.Need(t, tt.program)
 			dir, err := os.MkdirTemp("", "forwarder")
 			if err != nil {
 				t.Fatal(err)
@@ -86,7 +90,7 @@ zone "consul" { type forward; forward only; forwarders { %[3]s port 53; }; };
 			poll(t, "over TCP", ask("+tcp", name+".service.consul", "A"), "10.1.1.2")
 			poll(t, "what does not exist", ask("nothing.service.consul", "A"), "NXDOMAIN")
 			poll(t, "no such record", ask("service.consul", "A"), "NOERROR")
-			poll(t, "a node", ask("n1.node.dc1.consul", "A"), a.addr)
+			poll(t, "a node", ask("n1.node.dc1.consul", "A"), a.Addr)
 			if tt.program == "dnsmasq" { // c-ares would then drop every reply without a cookie
 				out := output(t, "dig", "@"+own, "-p", port, "+cookie", name+".service.consul")
 				if !strings.Contains(out, "10.1.1.2") || strings.Contains(out, "COOKIE:") {

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"text/template"
+
+	"consul.internal/test/harness"
 )
 
 const secret = "c2VjcmV0IG9mIHNpeHRlZW4gYnl0ZXM="
@@ -107,13 +110,13 @@ zone "{{.Zone}}" {
 func newSecondary(t *testing.T, program, zone string) *secondary {
 	t.Helper()
 	root(t)
-	needs(t, program, "dig")
+	harness.Need(t, program, "dig")
 	dir, err := os.MkdirTemp("", "secondary")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	s := &secondary{Program: program, Zone: zone, Primary: loopback(), Dir: dir}
+	s := &secondary{Program: program, Zone: zone, Primary: harness.Loopback(t), Dir: dir}
 	s.Addr, s.Port = place(t, program)
 	return s
 }
@@ -127,7 +130,7 @@ func (s *secondary) start(t *testing.T) {
 	conf := filepath.Join(s.Dir, "conf")
 	write(t, conf, text.Bytes())
 	foreground := map[string][]string{"nsd": {"-d"}, "named": {"-g"}}
-	start(t, s.Program, append(foreground[s.Program], "-c", conf)...)
+	harness.Serve(t, exec.Command(s.Program, append(foreground[s.Program], "-c", conf)...))
 }
 
 func (s *secondary) ask(t *testing.T, args ...string) func() string {

@@ -7,22 +7,21 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // TestTap checks that dnstap tools can read what the agent sends, for queries over UDP,
 // TCP and TLS.
 func TestTap(t *testing.T) {
 	root(t)
-	needs(t, "dig", "fstrm_capture", "dnstap-ldns")
+	harness.Need(t, "dig", "fstrm_capture", "dnstap-ldns")
 	dir := t.TempDir()
 	socket, file := filepath.Join(dir, "tap.sock"), filepath.Join(dir, "dns.tap")
 	capture := exec.Command("fstrm_capture", "-t", "protobuf:dnstap.Dnstap", "-u", socket, "-w", file)
-	if err := capture.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _, _ = capture.Process.Kill(), capture.Wait() }) // after a success it has already ended
+	harness.Serve(t, capture)
 	poll(t, "the socket", func() string { _, err := os.Stat(socket); return fmt.Sprint(err) }, "<nil>")
-	a := newAgent(t, loopback(), fmt.Sprintf(`dns_config { dnstap { socket = %q } version_bind = "x.y" }`, socket))
+	a := newAgent(t, harness.Loopback(t), fmt.Sprintf(`dns_config { dnstap { socket = %q } version_bind = "x.y" }`, socket))
 	a.register("web", "10.1.1.2")
 	poll(t, "the service", func() string { return a.dig("web.service.consul", "A") }, "10.1.1.2")
 	for _, transport := range []string{"+notcp", "+tcp", "+tls"} {

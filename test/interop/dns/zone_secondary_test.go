@@ -8,13 +8,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // command runs a command that must succeed against the agent, and returns what it prints.
 func (a *agent) command(args ...string) string {
 	a.t.Helper()
-	cmd := exec.CommandContext(a.t.Context(), binary, args...)
-	cmd.Env = []string{"CONSUL_HTTP_ADDR=" + a.addr + ":8500"}
+	cmd := exec.CommandContext(a.t.Context(), a.Binary, args...)
+	cmd.Env = []string{"CONSUL_HTTP_ADDR=" + a.Addr + ":8500"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		a.t.Fatalf("consul %q: %v: %s", args, err, out)
@@ -98,7 +100,7 @@ func TestZoneCreatedAgain(t *testing.T) {
 // TestSigningSecondary checks that Knot signs a user's zone and its changes with DNSSEC, and that BIND's delv accepts the signatures.
 func TestSigningSecondary(t *testing.T) {
 	s := newSecondary(t, "knotd", "corp.example")
-	needs(t, "delv")
+	harness.Need(t, "delv")
 	a := newAgent(t, s.Primary, "")
 	a.createFor(s)
 	a.set("web.corp.example", "A", "10.1.1.1")

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
 )
 
 func must(t *testing.T, err error) {
@@ -26,40 +28,23 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// eventually repeats a step for a minute.
-func eventually(t *testing.T, step func() error) {
-	t.Helper()
-	tick, end := time.Tick(50*time.Millisecond), time.Now().Add(time.Minute)
-	for err := step(); err != nil; err = step() {
-		if now := <-tick; now.After(end) {
-			t.Fatal(err)
-		}
-	}
-}
-
 // start runs a program until the test ends. The environment may name its file.
 func start(t *testing.T, name string, args ...string) {
 	t.Helper()
-	var log strings.Builder
-	cmd := exec.CommandContext(t.Context(), cmp.Or(os.Getenv(strings.ToUpper(name)), name), args...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &log, &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Wait()
-		if t.Failed() { // it was killed
-			t.Logf("%s:\n%s", name, &log)
-		}
-	})
+	cmd := exec.Command(cmp.Or(os.Getenv(strings.ToUpper(name)), name), args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	harness.Serve(t, cmd)
 }
 
 // datacenter starts the server of datacenter dcN at 127.0.0.N.
 func datacenter(t *testing.T, n int) *api.Client {
 	ip := fmt.Sprint("127.0.0.", n)
-	start(t, "consul", "agent", "-server", "-bootstrap", "-bind="+ip, "-client="+ip, "-data-dir="+t.TempDir(),
+	a := harness.Agent{Binary: os.Getenv("CONSUL"), Addr: ip, Prefix: []string{"setpriv", "--pdeathsig=KILL"}}
+	a.Start(t, "-server", "-bootstrap", "-data-dir=data",
 		fmt.Sprint("-datacenter=dc", n), `-hcl=primary_datacenter = "dc1"`, "-retry-join-wan=127.0.0.1")
 	c, err := api.NewClient(&api.Config{Address: ip + ":8500"})
 	must(t, err)
-	eventually(t, func() error { _, _, err := c.Connect().CARoots(nil); return err })
+	harness.Within(t, time.Minute, "the roots", func() error { _, _, err := c.Connect().CARoots(nil); return err })
 	return c
 }
 

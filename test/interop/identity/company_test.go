@@ -9,8 +9,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
 )
 
 // shell runs commands in a directory.
@@ -100,7 +103,7 @@ frontend web
 		offer := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		return get("https://127.0.0.1:8443", &tls.Config{GetClientCertificate: offer, InsecureSkipVerify: true}, "hello")
 	}
-	eventually(t, func() error { return connect(s.read("alone.crt"), s.read("web.pem")) })
+	harness.Within(t, time.Minute, "HAProxy", func() error { return connect(s.read("alone.crt"), s.read("web.pem")) })
 	must(t, connect(web.CertPEM, web.PrivateKeyPEM))
 	must(t, connect(before.CertPEM, before.PrivateKeyPEM))
 	if connect(s.read("laptop.crt")+s.read("company.crt"), s.read("laptop.key")) == nil {

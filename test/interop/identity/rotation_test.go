@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/spiffe/go-spiffe/v2/bundle/x509bundle"
 	"github.com/spiffe/go-spiffe/v2/spiffeid"
 	"github.com/spiffe/go-spiffe/v2/spiffetls/tlsconfig"
 	"github.com/spiffe/go-spiffe/v2/svid/x509svid"
+
+	"consul.internal/test/harness"
 )
 
 // TestRotation has a service of the primary datacenter and one of a secondary accept each other
@@ -75,7 +78,7 @@ frontend db
 `, file(t, server.CertPEM+server.PrivateKeyPEM), file(t, server.roots))))
 	svid, bundle := client.svid(t)
 	isServer := tlsconfig.AuthorizeID(spiffeid.RequireFromString(server.ServiceURI))
-	eventually(t, func() error {
+	harness.Within(t, time.Minute, "HAProxy", func() error {
 		return get("https://127.0.0.1:8443", tlsconfig.MTLSClientConfig(svid, bundle, isServer), "hello")
 	})
 	if get("https://127.0.0.1:8443", tlsconfig.TLSClientConfig(bundle, isServer), "hello") == nil {

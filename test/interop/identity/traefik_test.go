@@ -9,8 +9,11 @@ import (
 	"path"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
 )
 
 // TestTraefik has Traefik reach a native service, which answers with the name in the client's
@@ -36,8 +39,8 @@ func TestTraefik(t *testing.T) {
 		"--entrypoints.web.address=127.0.0.1:8080", provider+"endpoint.address=127.0.0.1:8500",
 		provider+"connectAware=true", provider+"connectByDefault=true", provider+"exposedByDefault=false", provider+"refreshInterval=1s")
 	reach := func() error { return get("http://127.0.0.1:8080", nil, "hello traefik") }
-	eventually(t, reach)
+	harness.Within(t, time.Minute, "Traefik", reach)
 	rotate(t, c)
 	secure.Store(fetch(t, c, "web", web).retired().serverTLS(t))
-	eventually(t, reach)
+	harness.Within(t, time.Minute, "Traefik", reach)
 }

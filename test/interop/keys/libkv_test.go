@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"consul.internal/test/harness"
 )
 
 // These are the settings of libkv's users, such as Docker Swarm. Their session has half
@@ -68,16 +70,16 @@ func candidate(at string) error {
 // killed, the next one must follow only after the TTL; if it resigns, at once.
 func TestLibKVElection(t *testing.T) {
 	addr, consul := agent(t)
-	runs := func(name string) *exec.Cmd {
-		return start(t, program{name: name, path: os.Args[0], prepare: func(cmd *exec.Cmd) {
-			cmd.Env = append(os.Environ(), candidateOf+"="+addr+":8500/"+name)
-		}})
+	runs := func(name string) *harness.Process {
+		cmd := exec.Command(os.Args[0])
+		cmd.Env = append(os.Environ(), candidateOf+"="+addr+":8500/"+name)
+		return harness.Serve(t, cmd)
 	}
 	f := &follower{kv: consul.KV()}
 	one := runs("one")
 	f.until(t, "one")
 	two := runs("two")
-	poll(t, "two to wait", func() error {
+	harness.Within(t, patience, "two to wait", func() error {
 		sessions, _, err := consul.Session().List(nil)
 		if err == nil && len(sessions) != 2 {
 			err = fmt.Errorf("%d sessions", len(sessions))
@@ -88,17 +90,17 @@ func TestLibKVElection(t *testing.T) {
 		t.Fatalf("%q leads", led)
 	}
 	killed := time.Now()
-	kill(one)
+	one.Kill(t)
 	f.until(t, "two")
 	// The killed candidate renewed its session every quarter of libkv's TTL.
 	if after := time.Since(killed); after < libkvTTL/4 {
 		t.Errorf("the session of the killed one ended after %v", after)
 	}
 	runs("three")
-	if err := two.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := two.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if err := two.Wait(); err != nil {
+	if err := two.Cmd.Wait(); err != nil {
 		t.Fatal(err)
 	}
 	f.until(t, "three")

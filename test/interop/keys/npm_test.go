@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // npmPackage is the tested version of the npm package.
@@ -13,7 +15,7 @@ const npmPackage = "consul@2.0.1"
 // TestNPMConsul uses keys, sessions, locks, transactions and watches through the npm
 // package.
 func TestNPMConsul(t *testing.T) {
-	need(t, "node", "npm")
+	harness.Need(t, "node", "npm")
 	dir := t.TempDir()
 	install := exec.CommandContext(t.Context(), "npm", "install", "--no-audit", "--no-fund", "--prefix", dir, npmPackage)
 	if out, err := install.CombinedOutput(); err != nil {

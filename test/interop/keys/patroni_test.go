@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"consul.internal/test/harness"
 )
 
 // scope is the name of the database cluster and of its service.
@@ -71,7 +73,7 @@ postgresql:
 type postgres struct {
 	Name, Addr, Dir string
 	Consul, Bin     string
-	cmd             *exec.Cmd
+	patroni         *harness.Process
 }
 
 // TestPatroni runs a database cluster. Its primary is killed and replaced, returns as a
@@ -81,11 +83,11 @@ func TestPatroni(t *testing.T) {
 	if err != nil || len(bins) == 0 {
 		t.Skip("SKIPPED: PostgreSQL is not there; make interop-keys as root installs it where apt-get can")
 	}
-	need(t, "patroni", "patronictl")
+	harness.Need(t, "patroni", "patronictl")
 	consul, client := agent(t)
 	dir := databaseDir(t)
 	machine := func(name string) *postgres {
-		p := &postgres{Name: name, Addr: loopback(), Dir: filepath.Join(dir, name), Consul: consul, Bin: bins[len(bins)-1]}
+		p := &postgres{Name: name, Addr: harness.Loopback(t), Dir: filepath.Join(dir, name), Consul: consul, Bin: bins[len(bins)-1]}
 		p.configure(t)
 		p.start(t)
 		return p
@@ -99,7 +101,7 @@ func TestPatroni(t *testing.T) {
 	two.await(t, "replica")
 	named(t, consul, "primary", one.Addr)
 	named(t, consul, "replica", two.Addr)
-	poll(t, "the row on the replica", func() error { return two.has("1") })
+	harness.Within(t, patience, "the row on the replica", func() error { return two.has("1") })
 
 	one.kill(t)
 	two.await(t, "primary")
@@ -109,7 +111,7 @@ func TestPatroni(t *testing.T) {
 	one.start(t)
 	one.await(t, "replica")
 	named(t, consul, "replica", one.Addr)
-	poll(t, "both rows on the old primary", func() error { return one.has("1\n2") })
+	harness.Within(t, patience, "both rows on the old primary", func() error { return one.has("1\n2") })
 
 	two.ctl(t, "switchover", "--master", "two", "--candidate", "one", "--force", scope)
 	one.await(t, "primary")
@@ -117,7 +119,7 @@ func TestPatroni(t *testing.T) {
 	named(t, consul, "primary", one.Addr)
 	named(t, consul, "replica", two.Addr)
 	one.sql(t, "insert into t values (3)")
-	poll(t, "all rows on the replica", func() error { return two.has("1\n2\n3") })
+	harness.Within(t, patience, "all rows on the replica", func() error { return two.has("1\n2\n3") })
 	listed(t, one)
 
 	leader, _, err := client.KV().Get("service/"+scope+"/leader", nil)
@@ -195,23 +197,20 @@ func (p *postgres) configure(t *testing.T) {
 	give(t, p.config())
 }
 
-// as returns a function that makes a command run as the database's user.
-func (p *postgres) as(t *testing.T) func(*exec.Cmd) {
-	c := owner(t)
-	return func(cmd *exec.Cmd) {
-		cmd.Dir = p.Dir
-		cmd.Env = append(os.Environ(), "HOME="+p.Dir, "LC_ALL=C.UTF-8")
-		if c != nil {
-			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: c}
-		}
-	}
+// command returns a command that runs as the database's user.
+func (p *postgres) command(t *testing.T, name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Dir = p.Dir
+	cmd.Env = append(os.Environ(), "HOME="+p.Dir, "LC_ALL=C.UTF-8")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: owner(t)}
+	return cmd
 }
 
 func (p *postgres) start(t *testing.T) {
 	t.Helper()
-	p.cmd = start(t, program{name: "patroni " + p.Name, path: "patroni", args: []string{p.config()}, prepare: p.as(t)})
-	cmd := p.cmd
-	t.Cleanup(func() { // runs before the cleanup of start
+	cmd := p.command(t, "patroni", p.config())
+	p.patroni = harness.Serve(t, cmd)
+	t.Cleanup(func() { // runs before the cleanup of Serve
 		if cmd.ProcessState == nil {
 			p.kill(t)
 		}
@@ -221,7 +220,7 @@ func (p *postgres) start(t *testing.T) {
 // kill ends Patroni and its database with SIGKILL.
 func (p *postgres) kill(t *testing.T) {
 	t.Helper()
-	kill(p.cmd) // first, because Patroni would restart the database
+	p.patroni.Kill(t) // first, because Patroni would restart the database
 	text, err := os.ReadFile(filepath.Join(p.Dir, "data", "postmaster.pid"))
 	if os.IsNotExist(err) {
 		return // the database has not started yet
@@ -237,7 +236,7 @@ func (p *postgres) kill(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, "the end of the database", func() error {
+	harness.Within(t, patience, "the end of the database", func() error {
 		c, err := net.DialTimeout("tcp", p.Addr+":5432", time.Second)
 		if err != nil {
 			return nil
@@ -249,7 +248,7 @@ func (p *postgres) kill(t *testing.T) {
 // await waits until Patroni reports that it runs in a role.
 func (p *postgres) await(t *testing.T, role string) {
 	t.Helper()
-	poll(t, p.Name+" as "+role, func() error {
+	harness.Within(t, patience, p.Name+" as "+role, func() error {
 		resp, err := http.Get("http://" + p.Addr + ":8008/" + role)
 		if err != nil {
 			return err
@@ -297,8 +296,7 @@ func (p *postgres) has(rows string) error {
 // ctl runs patronictl.
 func (p *postgres) ctl(t *testing.T, args ...string) string {
 	t.Helper()
-	cmd := exec.Command("patronictl", append([]string{"-c", p.config()}, args...)...)
-	p.as(t)(cmd)
+	cmd := p.command(t, "patronictl", append([]string{"-c", p.config()}, args...)...)
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("patronictl %q: %v\n%s", args, err, out)
@@ -309,7 +307,7 @@ func (p *postgres) ctl(t *testing.T, args ...string) string {
 // listed waits until patronictl lists one as leader and two as replica.
 func listed(t *testing.T, p *postgres) {
 	t.Helper()
-	poll(t, "patronictl list", func() error {
+	harness.Within(t, patience, "patronictl list", func() error {
 		text := p.ctl(t, "list", "-f", "json")
 		var members []struct{ Member, Role, State string }
 		if err := json.Unmarshal([]byte(text), &members); err != nil {
@@ -330,7 +328,7 @@ func listed(t *testing.T, p *postgres) {
 func named(t *testing.T, consul, role, addr string) {
 	t.Helper()
 	name := role + "." + scope + ".service.consul."
-	poll(t, name, func() error {
+	harness.Within(t, patience, name, func() error {
 		a, _, err := new(dns.Client).Exchange(new(dns.Msg).SetQuestion(name, dns.TypeA), consul+":8600")
 		if err != nil {
 			return err

@@ -3,6 +3,8 @@ package keys
 import (
 	"os/exec"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // python is Debian's interpreter, which finds Debian's packages.
@@ -10,7 +12,7 @@ const python = "/usr/bin/python3"
 
 // TestPythonConsul uses keys, sessions, locks and events through python-consul.
 func TestPythonConsul(t *testing.T) {
-	need(t, python)
+	harness.Need(t, python)
 	if out, err := exec.CommandContext(t.Context(), python, "-c", "import consul").CombinedOutput(); err != nil {
 		t.Skipf("SKIPPED: python3-consul is not there: %v\n%s", err, out)
 	}

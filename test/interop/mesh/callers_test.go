@@ -61,12 +61,12 @@ func TestCallers(t *testing.T) {
 	}
 	// While the agent is stopped, the callers are gone before it looks.
 	virtual := must(net.ResolveTCPAddr("tcp4", byName)).String()
-	must(0, machine.cmd.Process.Signal(syscall.SIGSTOP))
+	must(0, machine.Cmd.Process.Signal(syscall.SIGSTOP))
 	for _, addr := range []string{virtual, byPort, socket} {
 		must(run(as(userA, "mesh.test", "drop", addr, "from A")...))
 	}
 	must(run(as(userB, "mesh.test", "drop", socket, "from B")...))
-	must(0, machine.cmd.Process.Signal(syscall.SIGCONT))
+	must(0, machine.Cmd.Process.Signal(syscall.SIGCONT))
 	eventually(t, "B's message by the socket", func() error { _, ok := received.Load("from B"); return expect(ok, "it is missing") })
 	for _, line := range []string{"user 61002, unit docker-0123.scope",
 		"is other, but this upstream belongs to web", "acl.default_policy is deny"} {
@@ -101,7 +101,7 @@ func TestCallers(t *testing.T) {
 	t.Log("without servers, after a reload and a restart")
 	machine.put("/v1/agent/reload", "")
 	server.kill()
-	machine.stop(syscall.SIGUSR2)
+	machine.Stop(t, syscall.SIGUSR2)
 	machine.start()
 	eventually(t, "user B", func() error { _, err := run(as(userB, "mesh.test", "call", byName)...); return err })
 	if _, err := run(as(userA, "mesh.test", "call", byName)...); err == nil {
@@ -136,7 +136,7 @@ func TestDefaults(t *testing.T) {
 			refused := func(reason string) {
 				eventually(t, reason, func() error {
 					_, err := call(byPort, 1)
-					return expect(err != nil && strings.Contains(machine.output(), reason), "no such refusal: %v", err)
+					return expect(err != nil && strings.Contains(machine.Output(t), reason), "no such refusal: %v", err)
 				})
 			}
 			refused(reason)

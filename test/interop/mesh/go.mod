@@ -1,3 +1,7 @@
 module consul.internal/test/interop/mesh
 
-go 1.26
+go 1.26.7
+
+require consul.internal v0.0.0
+
+replace consul.internal => ../../..

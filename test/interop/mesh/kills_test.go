@@ -155,7 +155,7 @@ func stream(from net.IP, addr string) (greeting byte, err error) {
 func machineOf(web *agent, from net.IP) (m byte, opened bool) {
 	line := regexp.MustCompile(`from="?` + regexp.QuoteMeta(from.String()) + `:\d+"? to="?127\.0\.0\.([34]):`)
 	for end, tick := time.Now().Add(10*time.Second), time.Tick(20*time.Millisecond); time.Now().Before(end); <-tick {
-		if found := line.FindStringSubmatch(web.output()); found != nil {
+		if found := line.FindStringSubmatch(web.Output(web.t)); found != nil {
 			return found[1][0] - '3', true
 		}
 	}

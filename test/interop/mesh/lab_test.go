@@ -2,13 +2,13 @@ package mesh
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // TestMain also makes this binary the small programs that tests start.
@@ -128,15 +130,7 @@ func exchange(c net.Conn, size int) error {
 
 func eventually(t *testing.T, what string, try func() error) {
 	t.Helper()
-	for end, tick := time.Now().Add(90*time.Second), time.Tick(20*time.Millisecond); ; <-tick {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s: %v", what, err)
-		}
-	}
+	harness.Within(t, 90*time.Second, what, try)
 }
 
 // reaches waits until a connection to addr leads to the echo with a greeting.
@@ -185,37 +179,29 @@ func run(args ...string) (string, error) {
 
 // process is a program in a cgroup of its own, which has its children too.
 type process struct {
-	args        []string
-	log, cgroup string
-	cmd         *exec.Cmd
+	harness.Process
+	t      *testing.T
+	args   []string
+	cgroup string
 }
 
 func start(t *testing.T, args ...string) *process {
-	p := &process{args: args, log: file("log", ""), cgroup: "system.slice/" + rand.Text() + ".service"}
+	p := &process{t: t, args: args, cgroup: "system.slice/" + rand.Text() + ".service"}
 	p.start()
-	t.Cleanup(func() {
-		p.kill()
-		if t.Failed() {
-			text := p.output()
-			t.Logf("%s:\n%s", args, text[max(0, len(text)-1500):])
-		}
-	})
 	return p
 }
 
 func (p *process) start() {
-	log := must(os.OpenFile(p.log, os.O_APPEND|os.O_WRONLY, 0))
-	defer log.Close()
 	args := within(p.cgroup, p.args...)
-	p.cmd = exec.Command(args[0], args[1:]...)
-	p.cmd.Stdout, p.cmd.Stderr, p.cmd.Dir = log, log, "/"
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	must(0, p.cmd.Start())
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Setsid: true}
+	p.Start(p.t, cmd)
+	p.t.Cleanup(p.kill)
 }
 
 func (p *process) kill() {
 	_ = os.WriteFile("/sys/fs/cgroup/"+p.cgroup+"/cgroup.kill", []byte("1"), 0)
-	p.stop(syscall.SIGKILL)
+	p.Stop(p.t, syscall.SIGKILL)
 	for tick := time.Tick(time.Millisecond); ; <-tick {
 		if events, _ := os.ReadFile("/sys/fs/cgroup/" + p.cgroup + "/cgroup.events"); !bytes.Contains(events, []byte("populated 1")) {
 			return
@@ -223,16 +209,9 @@ func (p *process) kill() {
 	}
 }
 
-func (p *process) stop(s syscall.Signal) {
-	_ = p.cmd.Process.Signal(s)
-	_ = p.cmd.Wait()
-}
-
-func (p *process) output() string { return string(must(os.ReadFile(p.log))) }
-
 func (p *process) logs(t *testing.T, text string) {
 	t.Helper()
-	eventually(t, "the log", func() error { return expect(strings.Contains(p.output(), text), "it lacks %q", text) })
+	eventually(t, "the log", func() error { return expect(strings.Contains(p.Output(t), text), "it lacks %q", text) })
 }
 
 func expect(ok bool, format string, args ...any) error {
@@ -245,7 +224,7 @@ func expect(ok bool, format string, args ...any) error {
 // memory returns the resident bytes.
 func (p *process) memory() float64 {
 	var size, resident int
-	must(fmt.Sscan(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.cmd.Process.Pid)))), &size, &resident))
+	must(fmt.Sscan(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.Cmd.Process.Pid)))), &size, &resident))
 	return float64(resident * os.Getpagesize())
 }
 
@@ -263,12 +242,12 @@ const root = "aaaaaaaa-0000-0000-0000-00000000000a"
 // it has their DNS and their redirect.
 type agent struct {
 	*process
-	url string
+	ip, url string
 }
 
 func newAgent(t *testing.T, n int, config ...string) *agent {
 	ip := fmt.Sprint("127.0.0.", n)
-	args := []string{"consul", "agent", "-bind", ip, "-client", ip, "-node", fmt.Sprint("n", n), "-data-dir", dir()}
+	args := []string{"-node", fmt.Sprint("n", n), "-data-dir", dir()}
 	own := `connect { builtin_proxy = true redirect_port = -1 }`
 	switch n {
 	case 1:
@@ -282,22 +261,15 @@ func newAgent(t *testing.T, n int, config ...string) *agent {
 	for _, text := range append([]string{own + " enable_debug = true"}, config...) {
 		args = append(args, "-config-file", file("a.hcl", text))
 	}
-	a := &agent{start(t, args...), "http://" + ip + ":8500"}
+	cmd := (&harness.Agent{Binary: "consul", Addr: ip}).Command(t, args...)
+	a := &agent{start(t, cmd.Args...), ip, "http://" + ip + ":8500"}
 	eventually(t, "the start of "+ip, func() error { _, err := a.request(root, "GET", "/v1/catalog/nodes", ""); return err })
 	return a
 }
 
 func (a *agent) request(token, method, path, body string) ([]byte, error) {
-	req := must(http.NewRequest(method, a.url+path, strings.NewReader(body)))
-	req.Header.Set("X-Consul-Token", token)
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	out, err := io.ReadAll(resp.Body)
-	return out, errors.Join(err, expect(resp.StatusCode == http.StatusOK, "%s: %d %s", path, resp.StatusCode, out))
+	out, err := (&harness.Agent{Addr: a.ip, Token: token}).Call(context.Background(), method, path, body)
+	return []byte(out), err
 }
 
 func (a *agent) get(path string) []byte       { return must(a.request(root, "GET", path, "")) }

@@ -29,8 +29,8 @@ func TestWithoutServers(t *testing.T) {
 	server.kill()
 	<-time.After(3 * time.Second) // names are saved in the background
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGUSR2, syscall.SIGTERM} {
-		web.stop(signal)
-		db.stop(signal)
+		web.Stop(t, signal)
+		db.Stop(t, signal)
 		began := time.Now()
 		web.start()
 		db.start()
@@ -45,7 +45,7 @@ func TestWithoutServers(t *testing.T) {
 func TestReturnsFromLeaveWithoutServers(t *testing.T) {
 	server, web, _ := pair(t)
 	reaches(t, byPort, 'a')
-	web.stop(syscall.SIGTERM)
+	web.Stop(t, syscall.SIGTERM)
 	passing(t, server, "web", 0)
 	server.kill()
 	web.start()
@@ -119,14 +119,14 @@ func TestDrain(t *testing.T) {
 	listen(t, "127.0.0.1:7001", echo('b'))
 	newAgent(t, 4, service("db", 7001))
 	reaches(t, byName, 'b')
-	must(0, db.cmd.Process.Signal(syscall.SIGTERM))
+	must(0, db.Cmd.Process.Signal(syscall.SIGTERM))
 	eventually(t, "the leaving instance", func() error {
 		must(call(byName, 1))
 		found, _ := net.LookupHost("db.connect.consul")
 		return expect(len(found) == 1, "DNS has %v", found)
 	})
 	must(0, exchange(c, 1<<20))
-	must(0, db.cmd.Wait())
+	must(0, db.Cmd.Wait())
 }
 
 func TestRotation(t *testing.T) {
@@ -195,9 +195,9 @@ func TestOwnProcess(t *testing.T) {
 	if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
 		t.Errorf("the connection stays: %v", err)
 	}
-	alone.stop(syscall.SIGINT)
-	if !alone.cmd.ProcessState.Success() || strings.Contains(string(server.get("/v1/agent/services")), "tool") {
-		t.Errorf("%v, or still registered", alone.cmd.ProcessState)
+	alone.Stop(t, syscall.SIGINT)
+	if !alone.Cmd.ProcessState.Success() || strings.Contains(string(server.get("/v1/agent/services")), "tool") {
+		t.Errorf("%v, or still registered", alone.Cmd.ProcessState)
 	}
 }
 

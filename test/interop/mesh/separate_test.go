@@ -74,7 +74,7 @@ func (s *separate) connected(t *testing.T, former ...int) (pid int) {
 func (s *separate) upgrade(t *testing.T) {
 	old := s.connected(t)
 	s.install()
-	must(0, s.proxy.cmd.Process.Signal(syscall.SIGHUP))
+	must(0, s.proxy.Cmd.Process.Signal(syscall.SIGHUP))
 	s.connected(t, old)
 }
 
@@ -200,11 +200,11 @@ func TestRestartsAndUpgrades(t *testing.T) {
 		}
 		for _, m := range machines {
 			pid := m.connected(t)
-			m.stop(syscall.SIGUSR2)
+			m.Stop(t, syscall.SIGUSR2)
 			if round == 9 { // an upgrade while the agent is away
-				before := strings.Count(m.proxy.output(), "handed over")
-				must(0, m.proxy.cmd.Process.Signal(syscall.SIGHUP))
-				eventually(t, "the handover", func() error { return expect(strings.Count(m.proxy.output(), "handed over") > before, "none") })
+				before := strings.Count(m.proxy.Output(t), "handed over")
+				must(0, m.proxy.Cmd.Process.Signal(syscall.SIGHUP))
+				eventually(t, "the handover", func() error { return expect(strings.Count(m.proxy.Output(t), "handed over") > before, "none") })
 			}
 			l.progress(&l.calls)
 			m.start()
@@ -220,13 +220,13 @@ func TestRestartsAndUpgrades(t *testing.T) {
 		}
 	}
 	// A crash breaks no connection either. But the servers take the node for dead, so new ones are tested only at the caller.
-	machines[0].stop(syscall.SIGKILL)
+	machines[0].Stop(t, syscall.SIGKILL)
 	l.progress(&l.calls)
 	machines[0].start()
 	machines[0].connected(t)
 	l.fresh.Store(false)
 	eventually(t, "the last new connections", func() error { return expect(l.connecting.Load() == 0, "they go on") })
-	machines[1].stop(syscall.SIGKILL)
+	machines[1].Stop(t, syscall.SIGKILL)
 	passing(t, server, "db", 0)
 	l.progress(&l.queries)
 	machines[1].start()
@@ -261,13 +261,13 @@ func TestSeparateProxyFailures(t *testing.T) {
 	pid := m.connected(t)
 	must(0, os.Remove(m.binary))
 	must(0, os.WriteFile(m.binary, []byte("#!/bin/sh\nexit 3\n"), 0o755))
-	must(0, m.proxy.cmd.Process.Signal(syscall.SIGHUP))
+	must(0, m.proxy.Cmd.Process.Signal(syscall.SIGHUP))
 	m.proxy.logs(t, "the new proxy did not start, so the old one goes on")
 	must(0, exchange(open, 100))
 	must(call(byName, 100))
 
 	must(0, os.WriteFile(m.binary, []byte("#!/bin/sh\necho hanging\nexec sleep 600\n"), 0o755))
-	must(0, m.proxy.cmd.Process.Signal(syscall.SIGHUP))
+	must(0, m.proxy.Cmd.Process.Signal(syscall.SIGHUP))
 	m.proxy.logs(t, "hanging")
 	m.install()
 	must(0, syscall.Kill(pid, syscall.SIGKILL))
@@ -279,8 +279,8 @@ func TestSeparateProxyFailures(t *testing.T) {
 		return expect(strings.Contains(text, `consul_mesh_proxy_connections{side="outbound",source="web",destination="db"}`), "they lack the proxy's")
 	})
 
-	m.proxy.stop(syscall.SIGTERM)
-	if state := m.proxy.cmd.ProcessState; !state.Success() {
+	m.proxy.Stop(t, syscall.SIGTERM)
+	if state := m.proxy.Cmd.ProcessState; !state.Success() {
 		t.Errorf("the proxy ended with %v", state)
 	}
 	args := []string{"consul", "doctor", "-http-addr", m.url}

@@ -179,7 +179,7 @@ func TestSpeed(t *testing.T) {
 		})
 		p.connections()
 	}
-	fmt.Printf("HAProxy resumed %d of its first 400 sessions\n", strings.Count(probe.output(), "resumed=1"))
+	fmt.Printf("HAProxy resumed %d of its first 400 sessions\n", strings.Count(probe.Output(t), "resumed=1"))
 	rounds := must(strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), "5")))
 	row := func(name string, goal float64, rounds int, measure func(path) float64) {
 		var all [3][]float64

@@ -178,10 +178,10 @@ func TestCallersThatAreGone(t *testing.T) {
 	eventually(t, "the watch on the new cgroup", func() error {
 		var st syscall.Stat_t
 		must(0, syscall.Stat(unit, &st))
-		_, err := run("grep", "-rqs", fmt.Sprintf("^inotify.* ino:%x ", st.Ino), fmt.Sprintf("/proc/%d/fdinfo", machine.cmd.Process.Pid))
+		_, err := run("grep", "-rqs", fmt.Sprintf("^inotify.* ino:%x ", st.Ino), fmt.Sprintf("/proc/%d/fdinfo", machine.Cmd.Process.Pid))
 		return err
 	})
-	must(0, machine.cmd.Process.Signal(syscall.SIGSTOP))
+	must(0, machine.Cmd.Process.Signal(syscall.SIGSTOP))
 	message := func(text string) []string { return []string{"mesh.test", "drop", virtual, text} }
 	for _, args := range [][]string{
 		as(large, message("a large UID")...),
@@ -203,7 +203,7 @@ func TestCallersThatAreGone(t *testing.T) {
 	must(0, drop(&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}}, virtual, "from another address"))
 	must(0, drop(new(net.Dialer), "[::1]:9006", "IPv6"))
 	must(0, drop(withOption(func(fd int) error { return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_MARK, 77) }), virtual, "marked"))
-	must(0, machine.cmd.Process.Signal(syscall.SIGCONT))
+	must(0, machine.Cmd.Process.Signal(syscall.SIGCONT))
 	open := must(boundTo("out").Dial("tcp", "192.0.2.1:9007")) // without a stamp, so it must stay open
 	defer open.Close()
 	must(open.Write([]byte("bound to another device")))
@@ -231,8 +231,8 @@ func TestCallersThatAreGone(t *testing.T) {
 
 // doctor returns the output of consul doctor for a running agent, without line breaks.
 func (a *agent) doctor() string {
-	flag := func(name string) string { return a.args[slices.Index(a.args, name)+1] }
-	config := fmt.Sprintf("data_dir = %q bind_addr = %q connect { builtin_proxy = true }", flag("-data-dir"), flag("-bind"))
+	data := a.args[slices.Index(a.args, "-data-dir")+1]
+	config := fmt.Sprintf("data_dir = %q bind_addr = %q connect { builtin_proxy = true }", data, a.ip)
 	out, _ := run("consul", "doctor", "-http-addr", a.url, "-config-file", file("a.hcl", config)) // faults are its exit code
 	return strings.Join(strings.Fields(out), " ")
 }

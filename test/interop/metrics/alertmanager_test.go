@@ -6,16 +6,20 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"sync"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // TestAlertmanagerNotifies follows the health of a service through a real Prometheus and Alertmanager to a webhook.
 // Only the alerts' waiting times are shortened; TestAlertsFire checks those.
 func TestAlertmanagerNotifies(t *testing.T) {
-	server, manager := program(t, "prometheus"), program(t, "prometheus-alertmanager")
+	const server, manager = "prometheus", "prometheus-alertmanager"
+	harness.Need(t, server, manager)
 	var told sync.Map // from the alert and its service to the last status
 	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var message struct {
@@ -45,16 +49,16 @@ func TestAlertmanagerNotifies(t *testing.T) {
 		t.Fatal(err)
 	}
 	quick := write("alerts.yml", regexp.MustCompile(`for: \w+`).ReplaceAllString(string(shipped), "for: 1s"))
-	run(t, dir, manager, "--storage.path="+dir, "--web.listen-address="+a.addr+":9093", "--cluster.listen-address=",
+	harness.Serve(t, exec.Command(manager, "--storage.path="+dir, "--web.listen-address="+a.Addr+":9093", "--cluster.listen-address=",
 		"--config.file="+write("alertmanager.yml", fmt.Sprintf(`
 route: {receiver: hook, group_by: ['...'], group_wait: 0s, group_interval: 1s}
-receivers: [{name: hook, webhook_configs: [{url: %q}]}]`, hook.URL)))
-	run(t, dir, server, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+a.addr+":9090",
+receivers: [{name: hook, webhook_configs: [{url: %q}]}]`, hook.URL))))
+	harness.Serve(t, exec.Command(server, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+a.Addr+":9090",
 		"--rules.alert.resend-delay=1s", "--config.file="+write("prometheus.yml",
-			fmt.Sprintf(configuration+`alerting: {alertmanagers: [{static_configs: [{targets: ["%[2]s:9093"]}]}]}`, quick, a.addr)))
+			fmt.Sprintf(configuration+`alerting: {alertmanagers: [{static_configs: [{targets: ["%[2]s:9093"]}]}]}`, quick, a.Addr))))
 	hears := func(alert, status string) {
 		t.Helper()
-		eventually(t, alert+" "+status, func() error {
+		harness.Within(t, patience, alert+" "+status, func() error {
 			if got, _ := told.Load(alert + " dc1"); got != status {
 				return fmt.Errorf("it is %v", got)
 			}

@@ -2,12 +2,9 @@ package metrics
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -19,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // patience is the longest wait, for slow machines.
@@ -26,31 +25,10 @@ const patience = time.Minute
 
 var rules = filepath.Join("..", "..", "..", "monitoring", "alerts.yml")
 
-// binary is the path of the consul binary, which the Makefile builds.
-var binary = os.Getenv("CONSUL_BINARY")
-
-func TestMain(m *testing.M) { os.Exit(built(m)) }
-
-func built(m *testing.M) int {
-	if binary == "" {
-		fmt.Fprintln(os.Stderr, "CONSUL_BINARY is not set; run make interop-metrics")
-		return 1
-	}
-	return m.Run()
-}
-
-func program(t *testing.T, name string) string {
-	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		t.Skipf("%s is not installed (make interop-metrics as root on Debian installs it)", name)
-	}
-	return path
-}
-
 // TestRulesAreAccepted checks that promtool accepts monitoring/alerts.yml.
 func TestRulesAreAccepted(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), program(t, "promtool"), "check", "rules", rules).CombinedOutput()
+	harness.Need(t, "promtool")
+	out, err := exec.CommandContext(t.Context(), "promtool", "check", "rules", rules).CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte("SUCCESS")) {
 		t.Errorf("promtool check rules = %v, want SUCCESS:\n%s", err, out)
 	}
@@ -58,7 +36,8 @@ func TestRulesAreAccepted(t *testing.T) {
 
 // TestAlertsFire has promtool evaluate the rules over the series in testdata.
 func TestAlertsFire(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), program(t, "promtool"), "test", "rules", filepath.Join("testdata", "alerts_test.yml"))
+	harness.Need(t, "promtool")
+	cmd := exec.CommandContext(t.Context(), "promtool", "test", "rules", filepath.Join("testdata", "alerts_test.yml"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("promtool test rules failed: %v\n%s", err, out)
 	}
@@ -76,10 +55,10 @@ var style = []string{
 // TestPageIsAccepted checks that promtool can parse the metrics page, and complains
 // only about names.
 func TestPageIsAccepted(t *testing.T) {
-	promtool := program(t, "promtool")
+	harness.Need(t, "promtool")
 	a := start(t)
 	text := a.must(http.MethodGet, "/v1/agent/metrics?format=prometheus", "")
-	cmd := exec.CommandContext(t.Context(), promtool, "check", "metrics")
+	cmd := exec.CommandContext(t.Context(), "promtool", "check", "metrics")
 	cmd.Stdin = strings.NewReader(text)
 	out, err := cmd.CombinedOutput()
 	if exit := new(exec.ExitError); err != nil && (!errors.As(err, &exit) || exit.ExitCode() != 3) { // status 3: the page is valid, with complaints
@@ -132,7 +111,7 @@ func TestPrometheusScrapes(t *testing.T) {
 }
 
 func scrapes(t *testing.T, way string) {
-	path := program(t, "prometheus")
+	harness.Need(t, "prometheus", "promtool")
 	if way == byDNS && os.Getuid() != 0 {
 		t.Skip("only root may bind port 53, and give Prometheus a resolv.conf of its own")
 	}
@@ -154,25 +133,26 @@ func scrapes(t *testing.T, way string) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "prometheus.yml")
-	if err := os.WriteFile(file, fmt.Appendf(nil, configuration+way, full, a.addr), 0o600); err != nil {
+	if err := os.WriteFile(file, fmt.Appendf(nil, configuration+way, full, a.Addr), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(t.Context(), program(t, "promtool"), "check", "config", file).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "promtool", "check", "config", file).CombinedOutput(); err != nil {
 		if way == byCatalog && bytes.Contains(out, []byte("consul_sd_configs not found")) {
 			t.Skip("this Prometheus was built without consul_sd")
 		}
 		t.Fatalf("promtool check config failed: %v\n%s", err, out)
 	}
 	resolv := filepath.Join(dir, "resolv.conf")
-	if err := os.WriteFile(resolv, []byte("nameserver "+a.addr+"\n"), 0o644); err != nil {
+	if err := os.WriteFile(resolv, []byte("nameserver "+a.Addr+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{path, "--config.file=" + file, "--storage.tsdb.path=" + filepath.Join(dir, "data"), "--web.listen-address=" + a.addr + ":9090"}
+	args := []string{"prometheus", "--config.file=" + file,
+		"--storage.tsdb.path=" + filepath.Join(dir, "data"), "--web.listen-address=" + a.Addr + ":9090"}
 	if way == byDNS { // in a mount namespace with its own resolv.conf
 		args = append([]string{"unshare", "--mount", "sh", "-c", "mount --bind " + resolv + ` /etc/resolv.conf && exec "$@"`, "sh"}, args...)
 	}
-	run(t, dir, args[0], args[1:]...)
-	p := prometheus{t, "http://" + a.addr + ":9090"}
+	harness.Serve(t, exec.Command(args[0], args[1:]...))
+	p := prometheus{t, "http://" + a.Addr + ":9090"}
 
 	p.await("a leader among what is scraped", "consul_server_isLeader", "1")
 	p.await("the service's own metric", `web_requests_total{job="services"}`, "7")
@@ -184,7 +164,7 @@ func scrapes(t *testing.T, way string) {
 			}
 		}
 	}
-	p.eventually("all rules evaluated", func() error {
+	harness.Within(t, patience, "all rules evaluated", func() error {
 		if err := p.get("/api/v1/rules", &groups); err != nil {
 			return err
 		}
@@ -228,15 +208,10 @@ func (p prometheus) get(path string, into any) error {
 	return json.NewDecoder(res.Body).Decode(into)
 }
 
-func (p prometheus) eventually(what string, ask func() error) {
-	p.t.Helper()
-	eventually(p.t, what, ask)
-}
-
 // await waits until a query has exactly one result, with the value want.
 func (p prometheus) await(what, query, want string) {
 	p.t.Helper()
-	p.eventually(what, func() error {
+	harness.Within(p.t, patience, what, func() error {
 		var answer struct {
 			Error string
 			Data  struct {
@@ -253,44 +228,17 @@ func (p prometheus) await(what, query, want string) {
 	})
 }
 
-func eventually(t *testing.T, what string, ask func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := ask()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("waited in vain for %s: %v", what, err)
-		}
-	}
-}
-
 // agent is a consul server process on its own address.
 type agent struct {
-	t    *testing.T
-	addr string
+	*harness.Agent
+	t *testing.T
 }
 
 func start(t *testing.T, flags ...string) agent {
 	t.Helper()
-	dir := t.TempDir()
-	a := agent{t, fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))}
-	run(t, dir, binary, append([]string{"agent", "-server", "-bootstrap-expect=1", "-data-dir=" + filepath.Join(dir, "data"),
-		"-bind=" + a.addr, "-client=" + a.addr, "-dns-port=" + dnsPort()}, flags...)...)
-	eventually(t, "a leader", func() error {
-		leader, err := a.ask(http.MethodGet, "/v1/status/leader", "")
-		if err == nil && len(leader) < 5 {
-			err = fmt.Errorf("none: %s", leader)
-		}
-		return err
-	})
+	a := agent{new(harness.Agent), t}
+	a.Start(t, append([]string{"-server", "-bootstrap-expect=1", "-data-dir=data", "-dns-port=" + dnsPort()}, flags...)...)
+	a.AwaitLeader(t)
 	return a
 }
 
@@ -303,51 +251,9 @@ func dnsPort() string {
 	return "8600"
 }
 
-// run runs a program until the test ends. If the test fails, it prints the program's
-// output.
-func run(t *testing.T, dir, path string, args ...string) {
-	t.Helper()
-	name := filepath.Base(path)
-	log, err := os.Create(filepath.Join(dir, name+".log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	cmd := exec.Command(path, args...)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have ended by itself
-		_ = cmd.Wait()
-		if t.Failed() {
-			text, err := os.ReadFile(log.Name())
-			t.Logf("log of %s: %v\n%s", name, err, text[max(0, len(text)-8000):])
-		}
-	})
-}
-
-func (a agent) ask(method, path, body string) (string, error) {
-	req, err := http.NewRequestWithContext(a.t.Context(), method, "http://"+a.addr+":8500"+path, strings.NewReader(body))
-	if err != nil {
-		return "", err
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
-	if err == nil && res.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s %s: %s: %s", method, path, res.Status, text)
-	}
-	return string(text), err
-}
-
 func (a agent) must(method, path, body string) string {
 	a.t.Helper()
-	text, err := a.ask(method, path, body)
+	text, err := a.Call(a.t.Context(), method, path, body)
 	if err != nil {
 		a.t.Fatal(err)
 	}

@@ -12,16 +12,19 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // TestMassRemovalIsRepaired removes 20 external services and empties a zone of 200 records. Prometheus must alert, and the commands
 // that "consul status" prints must bring everything back.
 func TestMassRemovalIsRepaired(t *testing.T) {
-	path, dir := program(t, "prometheus"), t.TempDir()
+	harness.Need(t, "prometheus")
+	dir := t.TempDir()
 	a := start(t, "-hcl", `snapshots { interval = "1s", retain = 1000 }`)
 	shell := func(line string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", `consul() { "$CONSUL_BINARY" "$@"; }; `+line)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CONSUL_HTTP_ADDR="+a.addr+":8500")
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CONSUL_BINARY="+a.Binary, "CONSUL_HTTP_ADDR="+a.Addr+":8500")
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
@@ -40,11 +43,12 @@ func TestMassRemovalIsRepaired(t *testing.T) {
 
 	full, err := filepath.Abs(rules)
 	file := filepath.Join(dir, "prometheus.yml")
-	if err := errors.Join(err, os.WriteFile(file, fmt.Appendf(nil, configuration, full, a.addr), 0o600)); err != nil {
+	if err := errors.Join(err, os.WriteFile(file, fmt.Appendf(nil, configuration, full, a.Addr), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	run(t, dir, path, "--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+a.addr+":9090")
-	p := prometheus{t, "http://" + a.addr + ":9090"}
+	harness.Serve(t, exec.Command("prometheus", "--config.file="+file,
+		"--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+a.Addr+":9090"))
+	p := prometheus{t, "http://" + a.Addr + ":9090"}
 	const firing = `count(ALERTS{alertname="ConsulMassRemoval", alertstate="firing"}) or vector(0)`
 	p.await("the metric", "sum(consul_state_mass_removed_names)", "0")
 
@@ -81,7 +85,7 @@ func TestMassRemovalIsRepaired(t *testing.T) {
 // awaitBackup waits for a backup that was begun after a time.
 func (a agent) awaitBackup(after time.Time) {
 	a.t.Helper()
-	eventually(a.t, "a backup", func() error {
+	harness.Within(a.t, patience, "a backup", func() error {
 		var list struct{ Archives []struct{ Time time.Time } }
 		err := json.Unmarshal([]byte(a.must(http.MethodGet, "/v1/agent/snapshots", "")), &list)
 		if err != nil || len(list.Archives) == 0 || !list.Archives[0].Time.After(after) {

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // browser is a Chromium window that the test controls over WebDriver.
@@ -27,16 +29,6 @@ type browser struct {
 // elementKey is the JSON key of element references in WebDriver.
 const elementKey = "element-6066-11e4-a52e-4f735466cecf"
 
-// need skips the test if Chromium or its driver is not installed.
-func need(t *testing.T) {
-	t.Helper()
-	for _, program := range []string{"chromium", "chromedriver"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("SKIPPED: %v; make interop-ui as root installs it where apt-get can", err)
-		}
-	}
-}
-
 // newBrowser starts a driver and a window. At its end the test fails if the browser's
 // console has messages.
 func newBrowser(t *testing.T, dark bool, width, height int) *browser {
@@ -47,9 +39,9 @@ func newBrowser(t *testing.T, dark bool, width, height int) *browser {
 	}
 	port := l.Addr().(*net.TCPAddr).Port
 	_ = l.Close()
-	start(t, program{name: "chromedriver", path: "chromedriver", args: []string{fmt.Sprintf("--port=%d", port)}})
+	harness.Serve(t, exec.Command("chromedriver", fmt.Sprintf("--port=%d", port)))
 	base := fmt.Sprintf("http://127.0.0.1:%d", port)
-	poll(t, "chromedriver", func() error {
+	harness.Within(t, patience, "chromedriver", func() error {
 		r, err := http.Get(base + "/status")
 		if err == nil {
 			_ = r.Body.Close()
@@ -170,7 +162,7 @@ func (b *browser) run(script string, out any, args ...any) {
 func (b *browser) find(using, what string) string {
 	b.t.Helper()
 	var found map[string]string
-	poll(b.t, what+" at "+b.page, func() error {
+	harness.Within(b.t, patience, what+" at "+b.page, func() error {
 		return b.try(http.MethodPost, "/element", map[string]string{"using": using, "value": what}, &found)
 	})
 	return found[elementKey]
@@ -178,7 +170,7 @@ func (b *browser) find(using, what string) string {
 
 func (b *browser) click(using, what string) {
 	b.t.Helper()
-	poll(b.t, "a click on "+what+" at "+b.page, func() error {
+	harness.Within(b.t, patience, "a click on "+what+" at "+b.page, func() error {
 		return b.try(http.MethodPost, "/element/"+b.find(using, what)+"/click", nil, nil)
 	})
 }
@@ -217,7 +209,7 @@ func (b *browser) text() string {
 // await waits until a script returns true.
 func (b *browser) await(what, script string, args ...any) {
 	b.t.Helper()
-	poll(b.t, what+" at "+b.page, func() error {
+	harness.Within(b.t, patience, what+" at "+b.page, func() error {
 		var ok bool
 		b.run(script, &ok, args...)
 		if !ok {
@@ -253,22 +245,3 @@ func (b *browser) shoot(name string) {
 
 // patience is longer than a page takes on a busy machine.
 const patience = 30 * time.Second
-
-// poll repeats ok until it returns nil.
-func poll(t *testing.T, what string, ok func() error) {
-	t.Helper()
-	deadline := time.After(patience)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := ok()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited in vain for %s: %v", what, err)
-		}
-	}
-}

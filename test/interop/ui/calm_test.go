@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // TestCalm checks live updates, outages, conflicts, logins and filters.
@@ -24,7 +26,9 @@ func TestCalm(t *testing.T) {
 		doomed := w.create(http.MethodPut, "/v1/acl/token", `{"Policies":[{"Name":"global-management"}]}`)
 		b.login(s.base, doomed.SecretID)
 		b.open(dc1 + "services/web")
-		poll(b.t, "the deletion", func() error { return w.ask(http.MethodDelete, "/v1/acl/token/"+doomed.AccessorID, "", nil) })
+		harness.Within(b.t, patience, "the deletion", func() error {
+			return w.ask(http.MethodDelete, "/v1/acl/token/"+doomed.AccessorID, "", nil)
+		})
 		b.sees("Your token was deleted")
 		b.follow("Use another token")
 		b.write("input[name=token]", rootToken)

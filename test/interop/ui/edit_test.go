@@ -31,7 +31,7 @@ func TestTasks(t *testing.T) {
 		b.follow("changes of the last 10 minutes")
 		b.sees("app/leader")
 		b.open(dc1 + "services/web")
-		b.sees("dig @" + w.addr + " -p 8600 web.service.consul SRV")
+		b.sees("dig @" + w.Addr + " -p 8600 web.service.consul SRV")
 		b.open(s.base + "dc2/overview")
 		b.has(".headline.warning", "Services are down in dc1")
 		b.has("[data-key=Services]", "all healthy")

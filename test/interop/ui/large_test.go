@@ -10,11 +10,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // cpu returns the processor time that the agent has used.
 func (a *agent) cpu() (used time.Duration) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", a.process.Pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", a.Cmd.Process.Pid))
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -30,7 +32,7 @@ func (a *agent) cpu() (used time.Duration) {
 
 // TestLarge measures the list of 10,000 services on 10,000 nodes with a change each second.
 func TestLarge(t *testing.T) {
-	need(t)
+	harness.Need(t, "chromium", "chromedriver")
 	a := newAgents(t, "", "", func([]string) (string, string) { return "alpha", "server = true bootstrap_expect = 1" })[0]
 	a.awaitLeader("dc1")
 	check := func(i int, status string) string {

@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // lookup asks the agent's DNS server for the IPv4 addresses of a name.
 func (a *agent) lookup(name string) (string, error) {
 	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, a.addr+":8600")
+		return new(net.Dialer).DialContext(ctx, network, a.Addr+":8600")
 	}}
 	ctx, cancel := context.WithTimeout(a.t.Context(), patience)
 	defer cancel()
@@ -24,7 +26,7 @@ func (a *agent) lookup(name string) (string, error) {
 // resolves waits until a name has these addresses.
 func (a *agent) resolves(t *testing.T, name, want string) {
 	t.Helper()
-	poll(t, name+" at "+want, func() error {
+	harness.Within(t, patience, name+" at "+want, func() error {
 		if got, err := a.lookup(name); got != "["+want+"]" {
 			return fmt.Errorf("%s %v", got, err)
 		}
@@ -171,7 +173,9 @@ func TestNames(t *testing.T) {
 		w.resolves(t, "git.consul", "10.0.0.7")
 	})
 	b.step("an alias that leads nowhere gets a warning", func(t *testing.T) {
-		poll(t, "the copy in dc2", func() error { return w.ask(http.MethodGet, "/v1/dns/zones/corp.example?dc=dc2", "", nil) })
+		harness.Within(t, patience, "the copy in dc2", func() error {
+			return w.ask(http.MethodGet, "/v1/dns/zones/corp.example?dc=dc2", "", nil)
+		})
 		b.open(s.base + "dc2/zones/corp.example")
 		b.follow("Add record")
 		for typed, full := range map[string]string{
@@ -316,7 +320,7 @@ func TestNames(t *testing.T) {
 	})
 	b.step("stale answers are listed", func(t *testing.T) {
 		b.open(dc1 + "dns")
-		poll(t, "a stale name", func() error {
+		harness.Within(t, patience, "a stale name", func() error {
 			w.resolves(t, "ledger.service.dc2.consul", "10.2.0.1")
 			traffic()
 			var listed bool

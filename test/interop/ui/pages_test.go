@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // federation starts a datacenter with three servers and a client agent, and a second
@@ -52,7 +54,7 @@ func services(a []*agent) {
 	worker.put("/v1/kv/app/name", "shop\nsecond line\n")
 	worker.put("/v1/kv/top", "value")
 	worker.put("/v1/config", `{"Kind":"service-defaults","Name":"web","Protocol":"http"}`)
-	poll(worker.t, "a query", func() error {
+	harness.Within(worker.t, patience, "a query", func() error {
 		return worker.ask(http.MethodPost, "/v1/query", `{"Name":"nearest-web","Service":{"Service":"web","Failover":{"NearestN":1}}}`, nil)
 	})
 	worker.put("/v1/event/fire/deploy", "v42")
@@ -86,7 +88,7 @@ func pages(base string) []struct{ name, path, text string } {
 // TestPages opens every page in a browser, follows links, searches, edits keys, and
 // checks live updates, the dark theme and the layout on a phone.
 func TestPages(t *testing.T) {
-	need(t)
+	harness.Need(t, "chromium", "chromedriver")
 	a := federation(t, "", "")
 	b := newBrowser(t, false, 1280, 860) // closed before the agents are stopped
 	worker := a[3]
@@ -256,7 +258,7 @@ func editKeys(t *testing.T, b *browser, worker *agent, base string) {
 // TestAccess checks that with ACLs the pages show nothing without a token, and with a
 // token only what it may read.
 func TestAccess(t *testing.T) {
-	need(t)
+	harness.Need(t, "chromium", "chromedriver")
 	const secret = "8a1c3c8e-52f1-4d4c-9a51-0f6b8b7c0001"
 	a := federation(t, secret, fmt.Sprintf(`acl {
   enabled = true
@@ -307,12 +309,12 @@ func TestAccess(t *testing.T) {
 
 	// This token may read one service and one folder.
 	var policy, token struct{ ID, SecretID string }
-	poll(t, "a policy", func() error {
+	harness.Within(t, patience, "a policy", func() error {
 		return worker.ask(http.MethodPut, "/v1/acl/policy", string(marshal(t, map[string]string{"Name": "some", "Rules": `service "web" { policy = "read" }
 node_prefix "" { policy = "read" }
 key_prefix "app/" { policy = "read" }`})), &policy)
 	})
-	poll(t, "a token", func() error {
+	harness.Within(t, patience, "a token", func() error {
 		return worker.ask(http.MethodPut, "/v1/acl/token", fmt.Sprintf(`{"Policies":[{"ID":%q}]}`, policy.ID), &token)
 	})
 	b.open(base + ".login")

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 const rootToken = "8a1c3c8e-52f1-4d4c-9a51-0f6b8b7c0002"
@@ -22,12 +24,12 @@ type created struct{ ID, AccessorID, SecretID string }
 
 func (a *agent) create(method, path, body string) (c created) {
 	a.t.Helper()
-	poll(a.t, path, func() error { return a.ask(method, path, body, &c) })
+	harness.Within(a.t, patience, path, func() error { return a.ask(method, path, body, &c) })
 	return c
 }
 
 func newSite(t *testing.T) *site {
-	need(t)
+	harness.Need(t, "chromium", "chromedriver")
 	member := func(name, text string) func([]string) (string, string) {
 		return func(addrs []string) (string, string) { return name, strings.ReplaceAll(text, "FIRST", addrs[0]) }
 	}
@@ -63,12 +65,12 @@ acl { enabled = true default_policy = "deny" tokens { initial_management = %q ag
 func (s *site) talk() {
 	w := s.worker
 	w.put("/v1/connect/intentions/exact?source=shop&destination=stock", `{"Action":"allow"}`)
-	w.put("/v1/agent/service/register", fmt.Sprintf(`{"Name":"stock","Port":8500,"Connect":{"SidecarService":{"Proxy":{"LocalServiceAddress":%q}}}}`, w.addr))
+	w.put("/v1/agent/service/register", fmt.Sprintf(`{"Name":"stock","Port":8500,"Connect":{"SidecarService":{"Proxy":{"LocalServiceAddress":%q}}}}`, w.Addr))
 	w.put("/v1/agent/service/register", fmt.Sprintf(`{"Name":"shop","Connect":{"SidecarService":{"Proxy":{
-		"Upstreams":[{"DestinationName":"stock","LocalBindAddress":%q,"LocalBindPort":9191}]}}}}`, w.addr))
+		"Upstreams":[{"DestinationName":"stock","LocalBindAddress":%q,"LocalBindPort":9191}]}}}}`, w.Addr))
 	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
-	poll(w.t, "a connection through the mesh", func() error {
-		r, err := client.Get("http://" + w.addr + ":9191/v1/status/leader")
+	harness.Within(w.t, patience, "a connection through the mesh", func() error {
+		r, err := client.Get("http://" + w.Addr + ":9191/v1/status/leader")
 		if err != nil {
 			return err
 		}

@@ -6,11 +6,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // shop starts three servers and a client agent in dc1, and a server in each of dc2 and dc3, with a dozen services in three zones.
 func shop(t *testing.T) []*agent {
-	need(t)
+	harness.Need(t, "chromium", "chromedriver")
 	member := func(name, zone, text string) func([]string) (string, string) {
 		return func(addrs []string) (string, string) {
 			return name, fmt.Sprintf("locality { region = \"eu\" zone = %q }\n%s", zone, strings.ReplaceAll(text, "FIRST", addrs[0]))
@@ -38,7 +40,7 @@ func shop(t *testing.T) []*agent {
 // lookUp sends DNS queries for web.service.consul, and waits for each answer.
 func (a *agent) lookUp(times int) {
 	a.t.Helper()
-	conn, err := net.Dial("udp", a.addr+":8600")
+	conn, err := net.Dial("udp", a.Addr+":8600")
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -123,7 +125,9 @@ func TestSituations(t *testing.T) {
 		b.open(dc1 + "datacenters/dc1")
 		b.has("#drains", "new switches")
 		b.portray("datacenter")
-		poll(b.t, "the end of the drain", func() error { return w.ask(http.MethodDelete, "/v1/drain/"+drain.ID, "", nil) })
+		harness.Within(b.t, patience, "the end of the drain", func() error {
+			return w.ask(http.MethodDelete, "/v1/drain/"+drain.ID, "", nil)
+		})
 	})
 	b.step("a service is down", func(*testing.T) {
 		checks("fail", "dial+tcp+10.0.4.7:5432:+connection+refused", "payments")
@@ -240,7 +244,7 @@ func TestWho(t *testing.T) {
 	})
 	b.step("a change names its token for readers of tokens only", func(t *testing.T) {
 		writer := w.create(http.MethodPut, "/v1/acl/token", `{"Policies":[{"Name":"app"}]}`)
-		(&agent{t: t, addr: w.addr, secret: writer.SecretID}).put("/v1/kv/app/release", "7")
+		(&agent{harness.Agent{Addr: w.Addr, Token: writer.SecretID}, t}).put("/v1/kv/app/release", "7")
 		b.open(dc1 + "changes")
 		b.has("tr:has(a[href$='"+writer.AccessorID+"'])", "app/release")
 		b.has("tr:has([data-label=Token] a)", "Duty engineer")

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // place registers an instance in a zone, on a node without an agent.
@@ -59,7 +61,7 @@ func (b *browser) inspect(name string) {
 
 // TestTraffic checks the diagram of a service, the form for its policy, drains, and the other tabs of its page.
 func TestTraffic(t *testing.T) {
-	need(t)
+	harness.Need(t, "chromium", "chromedriver")
 	server := func(dc string) func([]string) (string, string) {
 		return func(addrs []string) (string, string) {
 			return "server-" + dc, fmt.Sprintf("server = true\nbootstrap_expect = 1\ndatacenter = %q\nretry_join_wan = [%q]", dc, addrs[0])
@@ -84,7 +86,9 @@ func TestTraffic(t *testing.T) {
 			Prefer, Failover any
 			Warmup           any
 		}
-		poll(b.t, "the policy", func() error { return a.ask(http.MethodGet, "/v1/config/traffic-policy/web", "", &p) })
+		harness.Within(b.t, patience, "the policy", func() error {
+			return a.ask(http.MethodGet, "/v1/config/traffic-policy/web", "", &p)
+		})
 		return fmt.Sprint(p)
 	}
 
