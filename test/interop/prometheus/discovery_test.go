@@ -3,10 +3,7 @@ package prometheus
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -21,6 +18,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
 	"gopkg.in/yaml.v2"
+
+	"consul.internal/test/harness"
 )
 
 // config is a typical scrape configuration. Its targets are the passing instances of
@@ -47,8 +46,14 @@ type scrape struct {
 // TestConsulSD checks that Prometheus discovers a service, removes the target when its
 // check turns critical, adds it again, and removes it after the deregistration.
 func TestConsulSD(t *testing.T) {
-	addr, consul := agent(t)
-	targets := discover(t, fmt.Sprintf(config, addr))
+	var a harness.Agent
+	a.Start(t, "-dev")
+	a.AwaitLeader(t)
+	consul, err := api.NewClient(&api.Config{Address: a.Addr + ":8500"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	targets := discover(t, fmt.Sprintf(config, a.Addr))
 
 	register := func(node, kind, service, status string, tags ...string) {
 		t.Helper()
@@ -73,41 +78,6 @@ func TestConsulSD(t *testing.T) {
 		t.Fatal(err)
 	}
 	targets.await("the other one once it is deregistered", "late 10.0.0.9:9100")
-}
-
-// agent starts an agent.
-func agent(t *testing.T) (addr string, consul *api.Client) {
-	t.Helper()
-	bin := os.Getenv("CONSUL_BINARY")
-	if bin == "" {
-		t.Fatal("CONSUL_BINARY is not set; run make interop-prometheus")
-	}
-	addr = fmt.Sprintf("127.%d.%d.%d", 64+rand.IntN(64), 1+rand.IntN(254), 1+rand.IntN(254))
-	logs, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.CommandContext(t.Context(), bin, "agent", "-dev", "-bind="+addr, "-client="+addr)
-	cmd.Stdout, cmd.Stderr = logs, logs
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have ended with the context
-		_ = cmd.Wait()
-		if t.Failed() {
-			text, err := os.ReadFile(logs.Name())
-			t.Logf("log of the agent: %v\n%s", err, text)
-		}
-	})
-	if consul, err = api.NewClient(&api.Config{Address: addr + ":8500"}); err != nil {
-		t.Fatal(err)
-	}
-	poll(t, "a leader", func() bool {
-		leader, err := consul.Status().Leader()
-		return err == nil && leader != ""
-	})
-	return addr, consul
 }
 
 // watch has the targets that Prometheus would scrape.
@@ -184,18 +154,4 @@ func (w *watch) targets() (out []string) {
 	}
 	slices.Sort(out)
 	return out
-}
-
-func poll(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(20 * time.Second)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
 }
