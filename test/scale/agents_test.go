@@ -78,7 +78,7 @@ func (c counted) Write(b []byte) (int, error) {
 func (s *source) Session(ctx context.Context, dc string) (view.Session, error) {
 	sv := s.servers[s.next%len(s.servers)]
 	s.next++
-	c, err := s.mux.DialNamesIn(ctx, dc, fmt.Sprintf("%s:%d", sv.ip, serverPort))
+	c, err := s.mux.DialNamesIn(ctx, dc, fmt.Sprintf("%s:%d", sv.Addr, serverPort))
 	if err != nil {
 		return nil, err
 	}

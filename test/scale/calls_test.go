@@ -40,7 +40,7 @@ func registerNodes(b *testing.B, s *server, n int) {
 // network coordinate and compares its services with the catalog, at the intervals that agents
 // have in a datacenter of this size.
 func calls(ctx context.Context, b *testing.B, mux *wire.Mux, s *server, i, of int, from net.IP) {
-	c, err := remote.NewConn(remote.ConnConfig{Addr: fmt.Sprintf("%s:%d", s.ip, serverPort), Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+	c, err := remote.NewConn(remote.ConnConfig{Addr: fmt.Sprintf("%s:%d", s.Addr, serverPort), Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 		return mux.DialCallsIn(context.WithValue(ctx, fromKey{}, from), "", addr)
 	}})
 	if err != nil {

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 // wait for those of thousands of agents. stop returns the 99th percentile of the answer times.
 func (s *server) askDNS(b *testing.B) (stop func() string) {
 	b.Helper()
-	cmd := exec.Command("nice", "-n", "-10", os.Args[0], "-dns-client", s.ip+":8600")
+	cmd := exec.Command("nice", "-n", "-10", os.Args[0], "-dns-client", s.Addr+":8600")
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {

@@ -96,12 +96,12 @@ func (f *federation) start(a *authority) {
 			return f.sites[n/2].current(measured, f.sites[n]) && f.sites[n].current(measured, f.sites[0])
 		})
 	}
-	f.client = a.start("client", f.sites[0].dc, "127.2.0.1", "-retry-join="+f.sites[0].ip)
+	f.client = a.start("client", f.sites[0].dc, "127.2.0.1", "-retry-join="+f.sites[0].Addr)
 	started := time.Now()
 	for _, at := range append([]site{f.hub, f.client}, f.sites...) {
 		for _, of := range append([]site{f.hub}, f.sites...) {
 			for _, name := range f.services {
-				f.until(name+" of "+of.dc+" at "+at.ip, 50*time.Millisecond, func() bool { return at.current(name, of) })
+				f.until(name+" of "+of.dc+" at "+at.Addr, 50*time.Millisecond, func() bool { return at.current(name, of) })
 			}
 		}
 	}
@@ -207,7 +207,7 @@ func (f *federation) change() {
 func (f *federation) freeze() {
 	others, frozen := f.sites[:len(f.sites)-1], f.sites[len(f.sites)-1]
 	send := func(signal syscall.Signal) {
-		if err := frozen.cmd.Process.Signal(signal); err != nil {
+		if err := frozen.Cmd.Process.Signal(signal); err != nil {
 			f.b.Fatal(err)
 		}
 	}

@@ -85,7 +85,7 @@ func BenchmarkAgents(b *testing.B) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(*number+1000) << 20))
 	c := &cluster{b: b}
 	for i := range *serving {
-		c.servers = append(c.servers, newServer(b, i+1, *serving))
+		c.servers = append(c.servers, newServer(i+1, *serving))
 	}
 	c.start()
 	services := []string{measured}
@@ -232,7 +232,7 @@ func (c *cluster) measureDNS() {
 // measureRestart kills all servers and starts them again.
 func (c *cluster) measureRestart() {
 	for _, s := range c.servers {
-		s.kill(c.b)
+		s.Kill(c.b)
 	}
 	<-time.After(3 * time.Second) // all answers become stale
 	started, bytes := time.Now(), traffic.Load()

@@ -8,21 +8,19 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // server is one real server process. Server n listens on 127.0.0.n.
 type server struct {
-	ip   string
+	harness.Agent
 	args []string
-	log  string
 	nice int // added to the priority of servers; more is lower
-	cmd  *exec.Cmd
 }
 
 const (
@@ -30,48 +28,26 @@ const (
 	httpPort   = 8500
 )
 
-func newServer(b *testing.B, n, of int) *server {
-	dir := b.TempDir()
-	s := &server{ip: fmt.Sprintf("127.0.0.%d", n), log: filepath.Join(dir, "log")}
+func newServer(n, of int) *server {
+	s := &server{Agent: harness.Agent{Binary: *binary, Addr: fmt.Sprintf("127.0.0.%d", n)}}
 	s.args = []string{
-		"agent", "-server", "-bootstrap-expect=" + strconv.Itoa(of), "-node=server-" + strconv.Itoa(n), "-data-dir=" + filepath.Join(dir, "data"),
-		"-bind=" + s.ip, "-client=" + s.ip, "-grpc-port=-1", "-retry-join=127.0.0.1", "-retry-interval=1s",
+		"-server", "-bootstrap-expect=" + strconv.Itoa(of), "-node=server-" + strconv.Itoa(n), "-data-dir=data",
+		"-grpc-port=-1", "-retry-join=127.0.0.1", "-retry-interval=1s",
 		"-hcl=enable_debug=true", // for profiles
 	}
-	b.Cleanup(func() { s.kill(b) })
 	return s
 }
 
 func (s *server) start(b *testing.B) {
 	b.Helper()
-	out, err := os.OpenFile(s.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer out.Close()
 	// The agents have machines of their own in reality, so the servers go first.
-	s.cmd = exec.Command("nice", append([]string{"-n", strconv.Itoa(s.nice - 10), *binary}, s.args...)...)
-	s.cmd.Stdout, s.cmd.Stderr = out, out
-	if err := s.cmd.Start(); err != nil {
-		b.Fatal(err)
-	}
-}
-
-// kill ends the process as a power cut would.
-func (s *server) kill(b *testing.B) {
-	if s.cmd == nil {
-		return
-	}
-	if err := s.cmd.Process.Kill(); err != nil {
-		b.Error(err)
-	}
-	_ = s.cmd.Wait() // "signal: killed"
-	s.cmd = nil
+	s.Prefix = []string{"nice", "-n", strconv.Itoa(s.nice - 10)}
+	s.Start(b, s.args...)
 }
 
 // cpu returns the processor time that the process has used.
 func (s *server) cpu(b *testing.B) time.Duration {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.cmd.Process.Pid))
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.Cmd.Process.Pid))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -87,7 +63,7 @@ func (s *server) cpu(b *testing.B) time.Duration {
 
 // memory returns the resident memory in KiB.
 func (s *server) memory(b *testing.B) int {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid))
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.Cmd.Process.Pid))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -107,7 +83,7 @@ func (s *server) put(path string, body any) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, fmt.Sprintf("http://%s:%d%s", s.ip, httpPort, path), bytes.NewReader(data))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, fmt.Sprintf("http://%s:%d%s", s.Addr, httpPort, path), bytes.NewReader(data))
 	if err != nil {
 		return err
 	}
@@ -124,7 +100,7 @@ func (s *server) put(path string, body any) error {
 
 // term returns the server's raft term, which each election raises.
 func (s *server) term(b *testing.B) int {
-	resp, err := http.Get(fmt.Sprintf("http://%s:%d/v1/agent/self", s.ip, httpPort))
+	resp, err := http.Get(fmt.Sprintf("http://%s:%d/v1/agent/self", s.Addr, httpPort))
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -13,8 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/model/condition"
 	"github.com/miekg/dns"
+
+	"consul.internal/model/condition"
+	"consul.internal/test/harness"
 )
 
 // site is a real agent of a federation.
@@ -49,10 +51,10 @@ func (a *authority) run(args ...string) string {
 // start starts an agent with TLS and the gossip key. role is "server" or "client".
 func (a *authority) start(role, dc, ip string, flags ...string) site {
 	a.run("tls", "cert", "create", "-"+role, "-dc", dc)
-	dir, cert := a.b.TempDir(), filepath.Join(a.dir, dc+"-"+role+"-consul-0")
-	s := &server{ip: ip, log: filepath.Join(dir, "log")}
+	cert := filepath.Join(a.dir, dc+"-"+role+"-consul-0")
+	s := &server{Agent: harness.Agent{Binary: *binary, Addr: ip}}
 	s.args = append([]string{
-		"agent", "-datacenter=" + dc, "-node=" + role, "-data-dir=" + filepath.Join(dir, "data"), "-bind=" + ip, "-client=" + ip,
+		"-datacenter=" + dc, "-node=" + role, "-data-dir=data",
 		"-grpc-port=-1", "-encrypt=" + a.key, "-hcl=enable_debug=true", `-hcl=primary_datacenter="hub"`,
 		fmt.Sprintf("-hcl=tls {\ninternal_rpc {\nca_file=%q\ncert_file=%q\nkey_file=%q\n"+
 			"verify_incoming=true\nverify_outgoing=true\nverify_server_hostname=true\n}\n}",
@@ -64,7 +66,6 @@ func (a *authority) start(role, dc, ip string, flags ...string) site {
 	if role == "server" {
 		s.args = append(s.args, "-server", "-bootstrap")
 	}
-	a.b.Cleanup(func() { s.kill(a.b) })
 	s.start(a.b)
 	return site{s, dc}
 }
@@ -72,7 +73,7 @@ func (a *authority) start(role, dc, ip string, flags ...string) site {
 // resolve asks for a service of a datacenter. The port is 0 if there is no answer.
 func (s site) resolve(service string, of site) (port int, stale bool) {
 	c := dns.Client{Timeout: time.Second}
-	r, _, err := c.Exchange(new(dns.Msg).SetQuestion(service+".service."+of.dc+".consul.", dns.TypeSRV).SetEdns0(1232, false), s.ip+":8600")
+	r, _, err := c.Exchange(new(dns.Msg).SetQuestion(service+".service."+of.dc+".consul.", dns.TypeSRV).SetEdns0(1232, false), s.Addr+":8600")
 	if err != nil || len(r.Answer) == 0 || r.IsEdns0() == nil {
 		return 0, false
 	}
@@ -90,7 +91,7 @@ func (s site) current(service string, of site) bool {
 }
 
 func (s site) get(path string) ([]byte, error) {
-	resp, err := http.Get(fmt.Sprintf("http://%s:%d%s", s.ip, httpPort, path))
+	resp, err := http.Get(fmt.Sprintf("http://%s:%d%s", s.Addr, httpPort, path))
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +128,7 @@ func (s site) profile(b *testing.B, dir string) {
 	for name, read := range map[string]func() ([]byte, error){
 		".cpu":  func() ([]byte, error) { return s.get("/debug/pprof/profile?seconds=20") },
 		".heap": func() ([]byte, error) { return s.get("/debug/pprof/heap") },
-		".log":  func() ([]byte, error) { return os.ReadFile(s.log) },
+		".log":  func() ([]byte, error) { return os.ReadFile(s.LogFile()) },
 	} {
 		data, err := read()
 		if err == nil {
