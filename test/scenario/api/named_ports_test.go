@@ -1,4 +1,4 @@
-package daemon_test
+package api_test
 
 import (
 	"slices"
