@@ -24,8 +24,8 @@ import (
 // without a certificate, after the answer to the request for the reload.
 func TestReloadClosesHTTPSAndDNS(t *testing.T) {
 	dir, addr := t.TempDir(), harness.Loopback(t)
-	ca, caPEM := lab.Authority(t)
-	lab.Mint(t, dir, ca, tlsx.Server, "dc1", addr)
+	ca, caPEM := lab.LongAuthority(t)
+	lab.CertificateOf(t, dir, ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr)
 	text := fmt.Sprintf(`ports { https = 8501 dns_tls = 8853 } tls { defaults { ca_file = %q cert_file = %q key_file = %q } }`,
 		harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM)), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	file := harness.Write(t, filepath.Join(dir, "more.hcl"), "")

@@ -12,46 +12,14 @@ import (
 	"consul.internal/test/harness"
 )
 
-// Mint writes a certificate of the CA for a role and its key into dir. The certificate
-// has the names that "consul tls" sets.
-func Mint(t *testing.T, dir string, ca *tlsx.Authority, role tlsx.Role, dc, ip string) tls.Certificate {
-	t.Helper()
-	now := time.Now()
-	p, err := ca.Mint(tlsx.Request{
-		Role: role, Datacenter: dc, Domain: "consul", IPs: []net.IP{net.ParseIP(ip)}, NotBefore: now.Add(-time.Minute), NotAfter: now.Add(time.Hour),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	harness.Write(t, filepath.Join(dir, "cert.pem"), string(p.Cert))
-	harness.Write(t, filepath.Join(dir, "key.pem"), string(p.Key))
-	c, err := tls.X509KeyPair(p.Cert, p.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-func Authority(t *testing.T) (*tlsx.Authority, []byte) {
-	t.Helper()
-	now := time.Now()
-	p, err := tlsx.MintAuthority(tlsx.AuthorityRequest{Domain: "consul", NotBefore: now.Add(-time.Minute), NotAfter: now.Add(time.Hour)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca, err := tlsx.ReadAuthority(p)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ca, p.Cert
-}
-
 // LongAuthority returns a CA that can sign certificates that have expired or are not
 // valid yet.
 func LongAuthority(t *testing.T) (*tlsx.Authority, []byte) {
 	t.Helper()
 	now := time.Now()
-	p, err := tlsx.MintAuthority(tlsx.AuthorityRequest{Domain: "consul", NotBefore: now.Add(-24 * time.Hour), NotAfter: now.Add(24 * time.Hour)})
+	p, err := tlsx.MintAuthority(tlsx.AuthorityRequest{
+		Domain: "consul", NotBefore: now.Add(-24 * time.Hour), NotAfter: now.Add(24 * time.Hour),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,12 +31,17 @@ func LongAuthority(t *testing.T) (*tlsx.Authority, []byte) {
 }
 
 // CertificateOf writes a certificate of the CA and its key into dir. The certificate is
-// valid between the times from and to, relative to now.
-func CertificateOf(t *testing.T, dir string, ca *tlsx.Authority, role tlsx.Role, dc string, from, to time.Duration) tls.Certificate {
+// valid between the times from and to, relative to now. It has the names that "consul tls" sets, 127.0.0.1 and addrs.
+func CertificateOf(
+	t *testing.T, dir string, ca *tlsx.Authority, role tlsx.Role, dc string, from, to time.Duration, addrs ...string,
+) tls.Certificate {
 	t.Helper()
-	now := time.Now()
+	now, ips := time.Now(), []net.IP{net.IPv4(127, 0, 0, 1)}
+	for _, addr := range addrs {
+		ips = append(ips, net.ParseIP(addr))
+	}
 	p, err := ca.Mint(tlsx.Request{
-		Role: role, Datacenter: dc, Domain: "consul", IPs: []net.IP{net.IPv4(127, 0, 0, 1)}, NotBefore: now.Add(from), NotAfter: now.Add(to),
+		Role: role, Datacenter: dc, Domain: "consul", IPs: ips, NotBefore: now.Add(from), NotAfter: now.Add(to),
 	})
 	if err != nil {
 		t.Fatal(err)

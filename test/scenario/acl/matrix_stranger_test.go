@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"consul.internal/internal/tlsx"
 	"consul.internal/rpc"
@@ -18,13 +19,13 @@ import (
 // may add to the log.
 func TestHTTPWithoutTokenWritesNothing(t *testing.T) {
 	dir := t.TempDir()
-	ca, caPEM := lab.Authority(t)
-	lab.Mint(t, dir, ca, tlsx.Server, "dc1", "127.0.0.1")
+	ca, caPEM := lab.LongAuthority(t)
+	lab.CertificateOf(t, dir, ca, tlsx.Server, "dc1", -time.Hour, time.Hour)
 	m := newMatrix(t, "-hcl", fmt.Sprintf(`ports { https = 8501 }
 		tls { https { ca_file = %q cert_file = %q key_file = %q verify_incoming = true } }`,
 		harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM)), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")))
 	m.url = "https://" + m.Addr + ":8501"
-	own, roots := lab.Mint(t, t.TempDir(), ca, tlsx.Client, "dc1", "127.0.0.1"), x509.NewCertPool()
+	own, roots := lab.CertificateOf(t, t.TempDir(), ca, tlsx.Client, "dc1", -time.Hour, time.Hour), x509.NewCertPool()
 	roots.AppendCertsFromPEM(caPEM)
 	rows, c := readHTTPMatrix(t), newHTTPClient(t)
 	c.Transport.(*http.Transport).TLSClientConfig = &tls.Config{

@@ -206,7 +206,7 @@ func TestConnectionsOfAnAddress(t *testing.T) {
 // connection after their own handshake timeout, and not before.
 func TestHandshakeTimeouts(t *testing.T) {
 	dir := t.TempDir()
-	ca, caPEM := lab.Authority(t)
+	ca, caPEM := lab.LongAuthority(t)
 	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
 	for _, c := range []struct {
 		rpc, https string
@@ -214,7 +214,7 @@ func TestHandshakeTimeouts(t *testing.T) {
 	}{{"100ms", "1h", "8300"}, {"1h", "100ms", "8501"}} {
 		addr := harness.Loopback(t)
 		of := filepath.Join(dir, c.first)
-		lab.Mint(t, of, ca, tlsx.Server, "dc1", addr)
+		lab.CertificateOf(t, of, ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr)
 		lab.StartReal(t, addr, "-dev", "-hcl", fmt.Sprintf(`
 			limits { rpc_handshake_timeout = %q https_handshake_timeout = %q }
 			ports { https = 8501 }

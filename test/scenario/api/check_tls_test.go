@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -62,14 +63,14 @@ func newMutualTLSService(t *testing.T, own tls.Certificate, callers *x509.CertPo
 // the checks present the renewed certificate.
 func TestAgentTLSForChecks(t *testing.T) {
 	dir := t.TempDir()
-	ca, caPEM := lab.Authority(t)
+	ca, caPEM := lab.LongAuthority(t)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(caPEM)
 	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
-	service := newMutualTLSService(t, lab.Mint(t, filepath.Join(dir, "service"), ca, tlsx.Server, "dc1", "127.0.0.1"), pool)
+	service := newMutualTLSService(t, lab.CertificateOf(t, filepath.Join(dir, "service"), ca, tlsx.Server, "dc1", -time.Hour, time.Hour), pool)
 	at := service.Listener.Addr().String()
 	addr, own := harness.Loopback(t), filepath.Join(dir, "own")
-	lab.Mint(t, own, ca, tlsx.Server, "dc1", addr)
+	lab.CertificateOf(t, own, ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr)
 	harness.Write(t, filepath.Join(dir, "conf", "agent.hcl"), fmt.Sprintf(`
 service { name = "web" port = 443 }
 checks = [
@@ -117,7 +118,7 @@ tls {
 	n = lab.StartReal(t, addr, append(args, "-hcl=enable_agent_tls_for_checks = true")...)
 	judged(n, api.HealthPassing)
 	first := service.last()
-	renewed := lab.Mint(t, own, ca, tlsx.Server, "dc1", addr).Leaf.SerialNumber.String()
+	renewed := lab.CertificateOf(t, own, ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr).Leaf.SerialNumber.String()
 	if first == "" || first == renewed {
 		t.Fatalf("the service was shown %q", first)
 	}

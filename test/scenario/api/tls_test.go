@@ -22,18 +22,18 @@ import (
 // and that a reload loads new certificate files.
 func TestTLS(t *testing.T) {
 	dir := t.TempDir()
-	ca, caPEM := lab.Authority(t)
+	ca, caPEM := lab.LongAuthority(t)
 	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
 	settings := func(name string) string {
 		return fmt.Sprintf(`tls { defaults { ca_file = %q cert_file = %q key_file = %q verify_incoming = true verify_outgoing = true }
 internal_rpc { verify_server_hostname = true } } ports { https = 8501 }`, caFile, filepath.Join(dir, name, "cert.pem"), filepath.Join(dir, name, "key.pem"))
 	}
 	addr := harness.Loopback(t)
-	lab.Mint(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", addr)
+	lab.CertificateOf(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr)
 	server := lab.StartReal(t, addr, "-server", "-bootstrap", "-data-dir="+filepath.Join(dir, "s"), "-hcl="+settings("server"))
 
 	clientAddr := harness.Loopback(t)
-	own := lab.Mint(t, filepath.Join(dir, "client"), ca, tlsx.Client, "dc1", clientAddr)
+	own := lab.CertificateOf(t, filepath.Join(dir, "client"), ca, tlsx.Client, "dc1", -time.Hour, time.Hour, clientAddr)
 	client := lab.Launch(t, clientAddr, "", "-node=client", "-data-dir="+filepath.Join(dir, "c"), "-retry-join="+addr, "-hcl="+settings("client"))
 	harness.Await(t, "the client in the catalog", func() bool {
 		n, _, err := client.Client.Catalog().Node("client", nil)
@@ -72,7 +72,7 @@ internal_rpc { verify_server_hostname = true } } ports { https = 8501 }`, caFile
 	if err != nil {
 		t.Fatal(err)
 	}
-	renewed := lab.Mint(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", addr)
+	renewed := lab.CertificateOf(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr)
 	if err := server.Client.Agent().Reload(); err != nil {
 		t.Fatal(err)
 	}

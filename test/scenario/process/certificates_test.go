@@ -46,7 +46,7 @@ func TestConnectionsWithoutCertificate(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(caPEM)
 	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
-	lab.Mint(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", addr)
+	lab.CertificateOf(t, filepath.Join(dir, "server"), ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr)
 	p := lab.Spawn(t, harness.Binary(t), addr, dir, "-encrypt="+gossipKey, "-hcl="+fmt.Sprintf(`
 tls { defaults { ca_file = %q cert_file = %q key_file = %q verify_incoming = true verify_outgoing = true } internal_rpc { verify_server_hostname = true } }
 ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.pem"), filepath.Join(dir, "server", "key.pem")))

@@ -283,9 +283,9 @@ func attacks() []attack {
 func TestHostile(t *testing.T) {
 	harness.Long(t, "thousands of connections in real time")
 	bin, dir, addr := harness.Binary(t), t.TempDir(), harness.Loopback(t)
-	ca, caPEM := lab.Authority(t)
+	ca, caPEM := lab.LongAuthority(t)
 	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
-	lab.Mint(t, dir, ca, tlsx.Server, "dc1", addr)
+	lab.CertificateOf(t, dir, ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr)
 	p := lab.Spawn(t, bin, addr, dir,
 		"-hcl="+fmt.Sprintf(`log_level = "WARN" tls { defaults { ca_file = %q cert_file = %q key_file = %q } } ports { https = 8501 }`,
 			caFile, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")))
