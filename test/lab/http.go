@@ -3,8 +3,11 @@ package lab
 import (
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"strings"
+
+	"consul.internal/test/harness"
 )
 
 // URL is where the programs of a machine find the agent's HTTP API.
@@ -13,6 +16,15 @@ const URL = "http://127.0.0.1:8500"
 // Transport connects from the machine. It keeps no idle connection, whose goroutines would outlive the Bubble.
 func (n *Node) Transport() *http.Transport {
 	return &http.Transport{DialContext: n.cluster.Net.Host(n.IP).DialContext, DisableKeepAlives: true, DisableCompression: true}
+}
+
+// Dial opens a TCP connection from the machine, which closes when the test ends.
+func (n *Node) Dial(addr string) net.Conn {
+	t := n.cluster.T
+	t.Helper()
+	conn := harness.Good(n.cluster.Net.Host(n.IP).Dial(t.Context(), addr))(t)
+	t.Cleanup(func() { _ = conn.Close() }) // the test may have closed it
+	return conn
 }
 
 // Reply is the response to an HTTP request. Without a response, Status is 0 and Body is the error.

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
+	"consul.internal/internal/logx"
 	"consul.internal/test/harness"
 )
 
@@ -32,6 +33,7 @@ type Node struct {
 	cluster *Cluster
 	dir     string
 	memory  bool
+	monitor *logx.Logger   // optional; serves /v1/agent/monitor
 	exiting sync.WaitGroup // a killed agent that is still closing
 }
 
@@ -114,10 +116,13 @@ func (c *Cluster) open(n *Node, settings *configs.Settings, move *daemon.Move) (
 	host.Up()
 	var observed zapcore.Core
 	observed, n.Logs = observer.New(zap.InfoLevel)
-	n.Agent, err = Open(c.T.Context(), settings, daemon.Options{
-		Logger:  zap.New(zapcore.NewTee(observed, c.log)).Named(n.Key),
-		Network: host, Lookup: c.Lookup, Host: n.System(), Clock: n.Power.Clock, Move: move,
-	}, n.Load)
+	cores := []zapcore.Core{observed, c.log}
+	opts := daemon.Options{Network: host, Lookup: c.Lookup, Host: n.System(), Clock: n.Power.Clock, Move: move}
+	if n.monitor != nil {
+		cores, opts.Monitor = append(cores, n.monitor.Core()), n.monitor.Listen
+	}
+	opts.Logger = zap.New(zapcore.NewTee(cores...)).Named(n.Key)
+	n.Agent, err = Open(c.T.Context(), settings, opts, n.Load)
 	return err
 }
 
