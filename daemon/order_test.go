@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"consul.internal/test/harness"
 	"consul.internal/test/lab"
 )
 
@@ -13,16 +12,18 @@ import (
 func TestDNSOutlastsChecks(t *testing.T) {
 	for name, args := range map[string][]string{"client": nil, "server": {"-server", "-bootstrap-expect=1"}} {
 		t.Run(name, func(t *testing.T) {
-			n := lab.Launch(t, harness.Loopback(t), "", append(args, "-data-dir="+t.TempDir(), "-hcl=external_checks { enabled = true }")...)
-			order := n.OpenOrder()
-			for _, user := range []string{"pools", "agent", "checker"} { // retry_join, checks and external checks
-				if at := slices.Index(order, user); at < 0 || !slices.Contains(order[:at], "DNS server") {
-					t.Errorf("DNS does not open before %q: %q", user, order)
+			lab.Bubble(t, func(t *testing.T) {
+				n := lab.NewCluster(t).Launch(name, "", append(args, "-hcl=external_checks { enabled = true }")...)
+				order := n.OpenOrder()
+				for _, user := range []string{"pools", "agent", "checker"} { // retry_join, checks and external checks
+					if at := slices.Index(order, user); at < 0 || !slices.Contains(order[:at], "DNS server") {
+						t.Errorf("DNS does not open before %q: %q", user, order)
+					}
 				}
-			}
-			if slices.Contains(order[slices.Index(order, "agent"):], "DNS server") {
-				t.Errorf("DNS closes while checks run: %q", order)
-			}
+				if slices.Contains(order[slices.Index(order, "agent"):], "DNS server") {
+					t.Errorf("DNS closes while checks run: %q", order)
+				}
+			})
 		})
 	}
 }
