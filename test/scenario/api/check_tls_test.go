@@ -61,13 +61,15 @@ func newMutualTLSService(t *testing.T, own tls.Certificate, callers *x509.CertPo
 // TestAgentTLSForChecks checks that checks of services that require a client
 // certificate fail by default and pass with enable_agent_tls_for_checks. After a reload
 // the checks present the renewed certificate.
+// It runs in real time, because checks dial the kernel's sockets.
 func TestAgentTLSForChecks(t *testing.T) {
 	dir := t.TempDir()
 	ca, caPEM := lab.LongAuthority(t)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(caPEM)
 	caFile := harness.Write(t, filepath.Join(dir, "ca.pem"), string(caPEM))
-	service := newMutualTLSService(t, lab.CertificateOf(t, filepath.Join(dir, "service"), ca, tlsx.Server, "dc1", -time.Hour, time.Hour), pool)
+	service := newMutualTLSService(t, lab.CertificateOf(t, filepath.Join(dir, "service"), ca, tlsx.Server, "dc1",
+		-time.Hour, time.Hour), pool)
 	at := service.Listener.Addr().String()
 	addr, own := harness.Loopback(t), filepath.Join(dir, "own")
 	lab.CertificateOf(t, own, ca, tlsx.Server, "dc1", -time.Hour, time.Hour, addr)

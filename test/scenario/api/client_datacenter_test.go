@@ -8,92 +8,97 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/test/harness"
 	"consul.internal/test/lab"
 )
+
+// startDatacenters starts the servers of dc1 and dc2, and waits until they know each other.
+func startDatacenters(t *testing.T) (cluster *lab.Cluster, one, two *lab.Member) {
+	t.Helper()
+	cluster, one = lab.StartServer(t, "-dev")
+	two = cluster.Launch("two", "", "-dev", "-datacenter=dc2", "-retry-join-wan="+one.IP)
+	cluster.Settle()
+	return cluster, one, two
+}
 
 // TestClientDatacenter calls the official client's methods with Datacenter set, and
 // checks that each reads or changes that datacenter and not the agent's own.
 func TestClientDatacenter(t *testing.T) {
-	one := lab.StartReal(t, harness.Loopback(t), "-dev", "-datacenter=dc1", "-node=one")
-	two := lab.StartReal(t, harness.Loopback(t), "-dev", "-datacenter=dc2", "-node=two", "-retry-join-wan="+one.Addr)
-	r, w := &api.QueryOptions{Datacenter: "dc2"}, &api.WriteOptions{Datacenter: "dc2"}
-	harness.Await(t, "a route to dc2", func() bool {
-		list, _, err := one.Client.Catalog().Nodes(r)
-		return err == nil && len(list) == 1
-	})
+	lab.Bubble(t, func(t *testing.T) {
+		cluster, one, two := startDatacenters(t)
+		r, w := &api.QueryOptions{Datacenter: "dc2"}, &api.WriteOptions{Datacenter: "dc2"}
 
-	catalog, health := one.Client.Catalog(), one.Client.Health()
-	_, err := catalog.Register(&api.CatalogRegistration{
-		Datacenter: "dc2", Node: "ext", Address: "10.0.0.9",
-		Service: &api.AgentService{Service: "db", Port: 80, Tags: []string{"a"}},
-		Check:   &api.AgentCheck{CheckID: "c", ServiceID: "db", Status: "warning"},
-	}, w)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if here, _, err := catalog.Service("db", "", nil); err != nil || len(here) != 0 {
-		t.Errorf("dc1 has the service of dc2: %v, %v", here, err)
-	}
-	if there, _, err := two.Client.Catalog().Service("db", "", nil); err != nil || len(there) != 1 {
-		t.Errorf("dc2 has %v, %v", there, err)
-	}
-
-	services := lab.Good2(catalog.Services(r))(t)
-	if services["db"] == nil {
-		t.Errorf("services: %v", services)
-	}
-	count := func(what string, n int, err error) {
-		t.Helper()
-		if err != nil || n == 0 {
-			t.Errorf("%s: %d of them, %v", what, n, err)
+		catalog, health := one.Client.Catalog(), one.Client.Health()
+		_, err := catalog.Register(&api.CatalogRegistration{
+			Datacenter: "dc2", Node: "ext", Address: "10.0.0.9",
+			Service: &api.AgentService{Service: "db", Port: 80, Tags: []string{"a"}},
+			Check:   &api.AgentCheck{CheckID: "c", ServiceID: "db", Status: "warning"},
+		}, w)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	nodes, _, err := catalog.Nodes(r)
-	count("nodes", len(nodes), err)
-	instances, _, err := catalog.Service("db", "a", r)
-	count("service", len(instances), err)
-	instances, _, err = catalog.ServiceMultipleTags("db", []string{"a"}, r)
-	count("service with tags", len(instances), err)
-	node, _, err := catalog.Node("ext", r)
-	if err != nil || node == nil || node.Node.Datacenter != "dc2" || node.Services["db"] == nil {
-		t.Errorf("node: %+v, %v", node, err)
-	}
-	list, _, err := catalog.NodeServiceList("ext", r)
-	if err != nil || len(list.Services) != 1 {
-		t.Errorf("services of a node: %+v, %v", list, err)
-	}
-	checks, _, err := health.Node("ext", r)
-	count("checks of a node", len(checks), err)
-	checks, _, err = health.Checks("db", r)
-	count("checks of a service", len(checks), err)
-	checks, _, err = health.State("warning", r)
-	count("checks in a state", len(checks), err)
-	entries, _, err := health.Service("db", "", false, r)
-	count("instances", len(entries), err)
-	entries, _, err = health.ServiceMultipleTags("db", []string{"a"}, false, r)
-	count("instances with tags", len(entries), err)
+		if here, _, err := catalog.Service("db", "", nil); err != nil || len(here) != 0 {
+			t.Errorf("dc1 has the service of dc2: %v, %v", here, err)
+		}
+		if there, _, err := two.Client.Catalog().Service("db", "", nil); err != nil || len(there) != 1 {
+			t.Errorf("dc2 has %v, %v", there, err)
+		}
 
-	walkQueries(t, one, two, r, w)
-	walkOperator(t, one, two, r)
-	walkConfig(t, one, two, r, w)
+		services := lab.Good2(catalog.Services(r))(t)
+		if services["db"] == nil {
+			t.Errorf("services: %v", services)
+		}
+		count := func(what string, n int, err error) {
+			t.Helper()
+			if err != nil || n == 0 {
+				t.Errorf("%s: %d of them, %v", what, n, err)
+			}
+		}
+		nodes, _, err := catalog.Nodes(r)
+		count("nodes", len(nodes), err)
+		instances, _, err := catalog.Service("db", "a", r)
+		count("service", len(instances), err)
+		instances, _, err = catalog.ServiceMultipleTags("db", []string{"a"}, r)
+		count("service with tags", len(instances), err)
+		node, _, err := catalog.Node("ext", r)
+		if err != nil || node == nil || node.Node.Datacenter != "dc2" || node.Services["db"] == nil {
+			t.Errorf("node: %+v, %v", node, err)
+		}
+		list, _, err := catalog.NodeServiceList("ext", r)
+		if err != nil || len(list.Services) != 1 {
+			t.Errorf("services of a node: %+v, %v", list, err)
+		}
+		checks, _, err := health.Node("ext", r)
+		count("checks of a node", len(checks), err)
+		checks, _, err = health.Checks("db", r)
+		count("checks of a service", len(checks), err)
+		checks, _, err = health.State("warning", r)
+		count("checks in a state", len(checks), err)
+		entries, _, err := health.Service("db", "", false, r)
+		count("instances", len(entries), err)
+		entries, _, err = health.ServiceMultipleTags("db", []string{"a"}, false, r)
+		count("instances with tags", len(entries), err)
 
-	if _, err := catalog.Deregister(&api.CatalogDeregistration{Datacenter: "dc2", Node: "ext"}, w); err != nil {
-		t.Error(err)
-	}
-	if there, _, err := two.Client.Catalog().Node("ext", nil); err != nil || there != nil {
-		t.Errorf("dc2 still has the deregistered node: %v, %v", there, err)
-	}
-	unknown := &api.QueryOptions{Datacenter: "dc9"}
-	_, _, err = catalog.Nodes(unknown)
-	lab.Refused(t, err, 500, "No path to datacenter")
-	_, _, err = health.Service("db", "", false, unknown)
-	lab.Refused(t, err, 500, "No path to datacenter")
-	_, _, err = one.Client.ConfigEntries().List(api.ServiceDefaults, unknown)
-	lab.Refused(t, err, 500, "No path to datacenter")
+		walkQueries(t, one, two, r, w)
+		walkOperator(t, cluster, one, two, r)
+		walkConfig(t, one, two, r, w)
+
+		if _, err := catalog.Deregister(&api.CatalogDeregistration{Datacenter: "dc2", Node: "ext"}, w); err != nil {
+			t.Error(err)
+		}
+		if there, _, err := two.Client.Catalog().Node("ext", nil); err != nil || there != nil {
+			t.Errorf("dc2 still has the deregistered node: %v, %v", there, err)
+		}
+		unknown := &api.QueryOptions{Datacenter: "dc9"}
+		_, _, err = catalog.Nodes(unknown)
+		lab.Refused(t, err, 500, "No path to datacenter")
+		_, _, err = health.Service("db", "", false, unknown)
+		lab.Refused(t, err, 500, "No path to datacenter")
+		_, _, err = one.Client.ConfigEntries().List(api.ServiceDefaults, unknown)
+		lab.Refused(t, err, 500, "No path to datacenter")
+	})
 }
 
-func walkQueries(t *testing.T, one, two *lab.Real, r *api.QueryOptions, w *api.WriteOptions) {
+func walkQueries(t *testing.T, one, two *lab.Member, r *api.QueryOptions, w *api.WriteOptions) {
 	t.Helper()
 	q := one.Client.PreparedQuery()
 	id, _, err := q.Create(&api.PreparedQueryDefinition{Name: "q", Service: api.ServiceQuery{Service: "db"}}, w)
@@ -123,14 +128,14 @@ func walkQueries(t *testing.T, one, two *lab.Real, r *api.QueryOptions, w *api.W
 	}
 }
 
-func walkOperator(t *testing.T, one, two *lab.Real, r *api.QueryOptions) {
+func walkOperator(t *testing.T, cluster *lab.Cluster, one, two *lab.Member, r *api.QueryOptions) {
 	t.Helper()
 	leader, err := one.Client.Status().LeaderWithQueryOptions(r)
-	if err != nil || !strings.HasPrefix(leader, two.Addr) {
+	if err != nil || !strings.HasPrefix(leader, two.IP) {
 		t.Errorf("leader %q, %v", leader, err)
 	}
 	peers, err := one.Client.Status().PeersWithQueryOptions(r)
-	if err != nil || len(peers) != 1 || !strings.HasPrefix(peers[0], two.Addr) {
+	if err != nil || len(peers) != 1 || !strings.HasPrefix(peers[0], two.IP) {
 		t.Errorf("peers %v, %v", peers, err)
 	}
 	op := one.Client.Operator()
@@ -151,9 +156,10 @@ func walkOperator(t *testing.T, one, two *lab.Real, r *api.QueryOptions) {
 	if err := errors.Join(err, errHere); err != nil || there.MaxTrailingLogs != 321 || here.MaxTrailingLogs == 321 {
 		t.Errorf("autopilot: dc2 has %+v, dc1 has %+v, %v", there, here, err)
 	}
-	harness.Await(t, "the health of the server in dc2", func() bool {
+	cluster.Eventually(lab.Freshness, "the health of the server in dc2", func() error {
 		h, err := op.AutopilotServerHealth(r)
-		return err == nil && len(h.Servers) == 1 && h.Servers[0].Name == "two"
+		return lab.Unless(err == nil && len(h.Servers) == 1 && h.Servers[0].Name == "two",
+			"got %+v, %v; want the server two", h, err)
 	})
 	if s, err := op.AutopilotState(r); err != nil || len(s.Servers) != 1 {
 		t.Errorf("state of servers: %+v, %v", s, err)
@@ -169,7 +175,7 @@ func walkOperator(t *testing.T, one, two *lab.Real, r *api.QueryOptions) {
 	}
 }
 
-func walkConfig(t *testing.T, one, two *lab.Real, r *api.QueryOptions, w *api.WriteOptions) {
+func walkConfig(t *testing.T, one, two *lab.Member, r *api.QueryOptions, w *api.WriteOptions) {
 	t.Helper()
 	c := one.Client.ConfigEntries()
 	if done, _, err := c.Set(&api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: "db", Protocol: "http"}, w); err != nil || !done {

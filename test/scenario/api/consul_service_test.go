@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -15,32 +16,28 @@ import (
 // configuration adds its tags, metadata and port to the server's own instance, and
 // creates no second one.
 func TestConsulServiceInConfig(t *testing.T) {
-	dir, addr := t.TempDir(), harness.Loopback(t)
-	entry := func(t *testing.T, n *lab.Real, is func(*api.ServiceEntry) bool) (last *api.ServiceEntry) {
-		defer func() {
-			if t.Failed() && last != nil {
-				t.Logf("the last entry was %+v", last.Service)
-			}
-		}()
-		harness.Await(t, "the server's entry", func() bool {
-			all, _, err := n.Client.Health().Service("consul", "", true, nil)
-			if err != nil || len(all) != 1 || len(all[0].Checks) == 0 { // the check is the leader's
-				return false
-			}
-			last = all[0]
-			return is(last)
-		})
-		return last
-	}
-	t.Run("defined", func(t *testing.T) {
-		n := lab.Launch(t, addr, "", "-server", "-bootstrap", "-data-dir="+dir, "-hcl", `service { name = "consul" tags = ["ui"] port = 8500 meta { own = "1" } }`)
-		first := entry(t, n, func(e *api.ServiceEntry) bool { return slices.Contains(e.Service.Tags, "ui") })
-		if m := first.Service.Meta; first.Service.Port != 8500 || m["own"] != "1" || m["raft_version"] != "3" || m["version"] != version.Version {
-			t.Errorf("it is %+v", first.Service)
+	lab.Bubble(t, func(t *testing.T) {
+		file := lab.NewConfigFile(t, `service { name = "consul" tags = ["ui"] port = 8500 meta { own = "1" } }`)
+		cluster, n := lab.StartServer(t, "-bootstrap", file.Flag())
+		entry := func(port int, tags ...string) (s *api.AgentService) {
+			t.Helper()
+			cluster.Eventually(lab.Freshness, "the server's entry", func() error {
+				all, _, err := n.Client.Health().Service("consul", "", true, nil)
+				if err != nil || len(all) != 1 || len(all[0].Checks) == 0 {
+					return fmt.Errorf("got %d instances, %v; want one with the leader's check", len(all), err)
+				}
+				s = all[0].Service
+				return lab.Unless(s.Port == port && slices.Equal(s.Tags, tags), "got %+v, want port %d and the tags %q", s, port, tags)
+			})
+			return s
 		}
-	})
-	t.Run("no more", func(t *testing.T) {
-		n := lab.Launch(t, addr, "", "-server", "-bootstrap", "-data-dir="+dir)
-		entry(t, n, func(e *api.ServiceEntry) bool { return len(e.Service.Tags) == 0 && e.Service.Port == 8300 })
+		if m := entry(8500, "ui").Meta; m["own"] != "1" || m["raft_version"] != "3" || m["version"] != version.Version {
+			t.Errorf("got the metadata %v, want that of the file and of the server", m)
+		}
+		n.Stop()
+		harness.Write(t, string(file), "")
+		n.Start()
+		n.AwaitReady()
+		entry(8300)
 	})
 }

@@ -17,6 +17,7 @@ import (
 
 // TestPrometheusScrapes checks that a real Prometheus can scrape the agent's metrics.
 // It does not test discovery, because Debian builds Prometheus without consul_sd.
+// It runs in real time, because Prometheus is another process.
 func TestPrometheusScrapes(t *testing.T) {
 	harness.Need(t, "prometheus")
 	n := lab.StartReal(t, harness.Loopback(t), "-dev")
@@ -43,7 +44,8 @@ scrape_configs:
 		t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.Command("prometheus", "--config.file="+conf, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+listen)
+	cmd := exec.Command("prometheus", "--config.file="+conf, "--storage.tsdb.path="+filepath.Join(dir, "data"),
+		"--web.listen-address="+listen)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -21,7 +21,8 @@ const (
 	costPerByte, overLimits, withinLimits = 20, 2 << 20, 44 << 20
 )
 
-// costAgent is a server with ACLs and web pages.
+// costAgent is a server with ACLs and web pages. It runs in real time, because the buffers of the network in memory would count
+// as allocations of a request.
 type costAgent struct {
 	*lab.Real
 	t    *testing.T
@@ -218,7 +219,8 @@ func TestCostOfTexts(t *testing.T) {
 		{"POST", "/v1/query", `{"Name":"a","Service":{"Service":"a"},"Template":{"Type":"name_prefix_match","Regexp":"` + pattern + `"}}`},
 		{"POST", "/v1/query", `{"Name":"` + r("a", 10_000) + `","Service":{"Service":"` + r("${name.full}", 10_000) +
 			`"},"Template":{"Type":"name_prefix_match"}}`},
-		{"PUT", "/v1/agent/service/register", `{"Name":"b","Tags":["` + r("t", 100_000) + `"],"Checks":[` + numbered(`{"TTL":"1h"}`, 1000) + `]}`},
+		{"PUT", "/v1/agent/service/register", `{"Name":"b","Tags":["` + r("t",
+			100_000) + `"],"Checks":[` + numbered(`{"TTL":"1h"}`, 1000) + `]}`},
 		{"PUT", "/v1/catalog/register", `{"Node":"m","Address":"a","Service":{"Service":"c","Tags":[` + numbered(`"t#"`, 20_000) + `]}}`},
 		{"PUT", "/v1/acl/create", `{"Name":"a","Rules":"` + r(",", 500_000) + `"}`},
 		{"PUT", "/v1/acl/binding-rule", `{"AuthMethod":"a","BindType":"role","BindName":"a","Selector":"` + r("(", 10_000) + `"}`},
@@ -258,23 +260,26 @@ func TestCostOfTexts(t *testing.T) {
 // TestLargeRealRequests checks that the limits are above what users send.
 func TestLargeRealRequests(t *testing.T) {
 	harness.Heavy(t)
-	a := newCostAgent(t, withinLimits)
-	intentions := `{"Kind":"service-intentions","Name":"%s","Sources":[` + numbered(`{"Name":"service-#","Action":"allow"}`, 5000) + `]}`
-	service := `{"Service":{"Verb":"set","Node":"n","Service":{"Service":"s#","Tags":[` + numbered(`"tag-#"`, 50) + `],"Meta":{` +
-		numbered(`"key-#":"value"`, 64) + `}}}}`
-	for _, tt := range [][3]string{
-		{"PUT", "/v1/agent/service/register", `{"Name":"a","Tags":[` + numbered(`"tag-#"`, 10_000) + `]}`},
-		{"PUT", "/v1/catalog/register", `{"Node":"n","Address":"a","Checks":[` + numbered(`{"CheckID":"c#","Name":"check #","Status":"passing"}`, 2000) + `]}`},
-		{"PUT", "/v1/txn", "[" + numbered(service, 128) + "]"},
-		{"PUT", "/v1/config", fmt.Sprintf(intentions, "a")},
-		{"POST", "/ui/dc1/config", formOf(fmt.Sprintf(intentions, "b"))},
-		{"PUT", "/v1/config", `{"Kind":"service-resolver","Name":"a","Subsets":{` +
-			numbered(`"v#":{"Filter":"Service.Meta.version == v# and (a in Service.Tags or b in Service.Tags)"}`, 100) + `}}`},
-		{"PUT", "/v1/acl/policy", `{"Name":"a","Rules":"` + numbered(`service \"service-#\" { policy = \"write\" }`, 10_000) + `"}`},
-		{"GET", "/v1/catalog/nodes?filter=" + url.QueryEscape(strings.ReplaceAll(numbered(`Node == "node-#"`, 1000), ",", " or ")), ""},
-	} {
-		if status, reply, _ := a.send(costToken, tt[0], tt[1], tt[2]); status >= 400 {
-			t.Errorf("%s %.40s = %d %.200s, want a status below 400", tt[0], tt[1], status, reply)
+	lab.Bubble(t, func(t *testing.T) {
+		_, n := lab.StartServer(t, "-bootstrap", "-ui", "-hcl", lab.RootedIn)
+		header := http.Header{"X-Consul-Token": {lab.RootToken}, "Content-Type": {"application/x-www-form-urlencoded"}}
+		intentions := `{"Kind":"service-intentions","Name":"%s","Sources":[` + numbered(`{"Name":"service-#","Action":"allow"}`, 5000) + `]}`
+		service := `{"Service":{"Verb":"set","Node":"n","Service":{"Service":"s#","Tags":[` + numbered(`"tag-#"`, 50) + `],"Meta":{` +
+			numbered(`"key-#":"value"`, 64) + `}}}}`
+		for _, tt := range [][3]string{
+			{"PUT", "/v1/agent/service/register", `{"Name":"a","Tags":[` + numbered(`"tag-#"`, 10_000) + `]}`},
+			{"PUT", "/v1/catalog/register", `{"Node":"n","Address":"a","Checks":[` + numbered(`{"CheckID":"c#","Name":"check #","Status":"passing"}`, 2000) + `]}`},
+			{"PUT", "/v1/txn", "[" + numbered(service, 128) + "]"},
+			{"PUT", "/v1/config", fmt.Sprintf(intentions, "a")},
+			{"POST", "/ui/dc1/config", formOf(fmt.Sprintf(intentions, "b"))},
+			{"PUT", "/v1/config", `{"Kind":"service-resolver","Name":"a","Subsets":{` +
+				numbered(`"v#":{"Filter":"Service.Meta.version == v# and (a in Service.Tags or b in Service.Tags)"}`, 100) + `}}`},
+			{"PUT", "/v1/acl/policy", `{"Name":"a","Rules":"` + numbered(`service \"service-#\" { policy = \"write\" }`, 10_000) + `"}`},
+			{"GET", "/v1/catalog/nodes?filter=" + url.QueryEscape(strings.ReplaceAll(numbered(`Node == "node-#"`, 1000), ",", " or ")), ""},
+		} {
+			if r := n.Do(strings.Join(tt[:], " "), header); r.Status == 0 || r.Status >= 400 {
+				t.Errorf("%s %.40s = %d %.200s, want a status below 400", tt[0], tt[1], r.Status, r.Body)
+			}
 		}
-	}
+	})
 }

@@ -1,7 +1,6 @@
 package api_test
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,40 +14,37 @@ import (
 // and that a client agent's own setting is ignored. A higher minimum does not end
 // existing sessions, because every server must replay the log with the same result.
 func TestSessionTTLMin(t *testing.T) {
-	dir, addr := t.TempDir(), harness.Loopback(t)
-	args := []string{"-server", "-bootstrap", "-data-dir=" + filepath.Join(dir, "s")}
-	server := lab.StartReal(t, addr, append(args, `-hcl=session_ttl_min = "3s"`)...)
-	client := lab.Launch(t, harness.Loopback(t), "", "-node=client", "-data-dir="+filepath.Join(dir, "c"), "-retry-join="+addr, `-hcl=session_ttl_min = "1h"`)
-	create := func(n *lab.Real, ttl string) (string, error) {
-		id, _, err := n.Client.Session().CreateNoChecks(&api.SessionEntry{Node: "node-a", TTL: ttl}, nil)
-		return id, err
-	}
-	refused := func(n *lab.Real, ttl, least string) {
-		t.Helper()
-		if _, err := create(n, ttl); err == nil || !strings.Contains(err.Error(), "must be between ["+least+"=24h0m0s]") {
-			t.Errorf("a TTL of %s with the minimum %s: %v", ttl, least, err)
+	lab.Bubble(t, func(t *testing.T) {
+		cluster, server := lab.StartServer(t, "-bootstrap", `-hcl=session_ttl_min = "3s"`)
+		client := cluster.Launch("client", "", "-retry-join="+server.IP, `-hcl=session_ttl_min = "1h"`)
+		create := func(n *lab.Member, ttl string) (string, error) {
+			id, _, err := n.Client.Session().CreateNoChecks(&api.SessionEntry{Node: "node-a", TTL: ttl}, nil)
+			return id, err
 		}
-	}
-	harness.Await(t, "the client agent's connection to the server", func() bool {
-		_, err := create(client, "3s")
-		return err == nil
-	})
-	refused(client, "2999ms", "3s")
-	refused(server, "1s", "3s")
-	id, err := create(client, "30s")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := server.Close(); err != nil {
-		t.Fatal(err)
-	}
+		refused := func(n *lab.Member, ttl, least string) {
+			t.Helper()
+			if _, err := create(n, ttl); err == nil || !strings.Contains(err.Error(), "must be between ["+least+"=24h0m0s]") {
+				t.Errorf("a TTL of %s with the minimum %s: %v", ttl, least, err)
+			}
+		}
+		client.AwaitReady()
+		harness.Good(create(client, "3s"))(t)
+		refused(client, "2999ms", "3s")
+		refused(server, "1s", "3s")
+		id, err := create(client, "30s")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server.Stop()
 
-	server = lab.StartReal(t, addr, append(args, `-hcl=session_ttl_min = "1m"`)...)
-	if s, _, err := server.Client.Session().Renew(id, nil); err != nil || s == nil || s.TTL != "30s" {
-		t.Errorf("the session from before the restart: %+v, %v", s, err)
-	}
-	refused(server, "30s", "1m0s")
-	if _, err := create(server, "1m"); err != nil {
-		t.Error(err)
-	}
+		server.Start(`-hcl=session_ttl_min = "1m"`)
+		server.AwaitReady()
+		if s, _, err := server.Client.Session().Renew(id, nil); err != nil || s == nil || s.TTL != "30s" {
+			t.Errorf("the session from before the restart: %+v, %v", s, err)
+		}
+		refused(server, "30s", "1m0s")
+		if _, err := create(server, "1m"); err != nil {
+			t.Error(err)
+		}
+	})
 }
