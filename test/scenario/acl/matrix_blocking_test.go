@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/test/aclmatrix"
-	"consul.internal/test/harness"
 	"consul.internal/test/lab"
 )
 
@@ -40,15 +40,12 @@ func (m *matrix) blockable(c *http.Client, rows []*httpRow) (reads []*httpRow) {
 // TestBlockingMatrix checks that a blocking query needs the same permissions as a plain
 // read, whether it returns at once or after its wait time.
 func TestBlockingMatrix(t *testing.T) {
-	rows, m, c := readHTTPMatrix(t), newMatrix(t), newHTTPClient(t)
-	reads := m.blockable(c, rows)
-	var ways []aclmatrix.Alternatives
-	for _, r := range reads {
-		ways = append(ways, r.takes)
-	}
-	bearers, asked := m.bearers(ways), 0
-	for _, r := range reads {
-		t.Run(r.name(), func(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
+		rows, m := readHTTPMatrix(t), newMatrix(t)
+		c := m.newHTTPClient()
+		reads := m.blockable(c, rows)
+		bearers, asked := m.bearers(waysOf(reads)), 0
+		for _, r := range reads {
 			text := m.fill(r.text)
 			for _, b := range relevantBearers(r, bearers) {
 				for _, query := range []string{"index=1", ""} {
@@ -69,9 +66,9 @@ func TestBlockingMatrix(t *testing.T) {
 					}
 				}
 			}
-		})
-	}
-	t.Logf("%d requests", asked)
+		}
+		t.Logf("%d requests", asked)
+	})
 }
 
 // relevantBearers returns the bearers with permissions for a resource that the row
@@ -147,6 +144,7 @@ func (m *matrix) block(c *http.Client, r *httpRow, how string) *blocked {
 // revoke removes the token or the permissions of a blocked query, and checks that the
 // query ends with a refusal.
 func (m *matrix) revoke(t *testing.T, w *blocked) {
+	synctest.Wait() // until the query blocks again after the last change
 	w.gone.Store(true)
 	var err error
 	want := "ACL not found"
@@ -171,6 +169,9 @@ func (m *matrix) revoke(t *testing.T, w *blocked) {
 			t.Fatal(err)
 		}
 	}
+	m.cluster.Eventually(lab.Freshness, w.row.name(), func() error {
+		return lab.Unless(len(w.ended) > 0, "the query still blocks without its %s", w.how)
+	})
 	if a := <-w.ended; a.status != http.StatusForbidden || !strings.Contains(a.body, want) {
 		t.Errorf("line %d: after the %s was removed: %d %.300s", w.row.line, w.how, a.status, a.body)
 	}
@@ -182,63 +183,73 @@ const leafPath = "/v1/agent/connect/ca/leaf/app"
 // only the permissions for it, and removes the token or its permissions. The query must
 // end at once with a refusal.
 func TestRevokedWhileBlocked(t *testing.T) {
-	rows, m, c := readHTTPMatrix(t), newMatrix(t), newHTTPClient(t)
-	reads, idle := m.blockable(c, rows), m.waiting(c)
-	var waiting []*blocked
-	var soon []*httpRow // every change of a token wakes these reads, so they come after all others
-	seen := map[string]bool{}
-	for _, r := range slices.Backward(reads) { // the last row of a path needs the most permissions
-		switch {
-		case seen[r.path], strings.HasSuffix(r.path, "/execute"), strings.HasSuffix(r.path, "/explain"): // these never block
-			continue
-		case strings.HasPrefix(r.path, "/v1/acl/"):
-			soon = append(soon, r)
-		default:
-			waiting = append(waiting, m.block(c, r, "token"))
-			if r.otherwise == "refused" && r.path != leafPath {
-				waiting = append(waiting, m.block(c, r, "rights"))
+	lab.Bubble(t, func(t *testing.T) {
+		rows, m := readHTTPMatrix(t), newMatrix(t)
+		c := m.newHTTPClient()
+		reads, idle := m.blockable(c, rows), m.waiting(c)
+		var waiting []*blocked
+		var soon []*httpRow // every change of a token wakes these reads, so they come after all others
+		seen := map[string]bool{}
+		for _, r := range slices.Backward(reads) { // the last row of a path needs the most permissions
+			switch {
+			case seen[r.path], strings.HasSuffix(r.path, "/execute"), strings.HasSuffix(r.path, "/explain"): // these never block
+				continue
+			case strings.HasPrefix(r.path, "/v1/acl/"):
+				soon = append(soon, r)
+			default:
+				waiting = append(waiting, m.block(c, r, "token"))
+				if r.otherwise == "refused" && r.path != leafPath {
+					waiting = append(waiting, m.block(c, r, "rights"))
+				}
+			}
+			seen[r.path] = true
+		}
+		want := idle + len(waiting) - 2 // the queries for events and for the leaf block in the agent, not at the server
+		m.cluster.Eventually(lab.Freshness, "the queries to wait", func() error {
+			got := m.waiting(c)
+			return lab.Unless(got >= want, "%d queries block, want %d", got, want)
+		})
+		for _, w := range waiting {
+			m.revoke(t, w)
+		}
+		for _, r := range soon {
+			for _, how := range []string{"token", "rights"} {
+				m.revoke(t, m.block(c, r, how))
 			}
 		}
-		seen[r.path] = true
-	}
-	want := idle + len(waiting) - 2 // the queries for events and for the leaf block in the agent, not at the server
-	harness.Await(t, "the queries to wait", func() bool { return m.waiting(c) >= want })
-	for _, w := range waiting {
-		t.Run(w.how+" "+w.row.name(), func(t *testing.T) { m.revoke(t, w) })
-	}
-	for _, r := range soon {
-		for _, how := range []string{"token", "rights"} {
-			t.Run(how+" "+r.name(), func(t *testing.T) { m.revoke(t, m.block(c, r, how)) })
-		}
-	}
-	t.Logf("%d queries", len(waiting)+2*len(soon))
+		t.Logf("%d queries", len(waiting)+2*len(soon))
+	})
 }
 
 // TestRevokedWhileServiceIsAwaited checks that a blocking query for one service of the
 // agent does not return a change after its token was deleted.
 func TestRevokedWhileServiceIsAwaited(t *testing.T) {
-	m, c := newMatrix(t), newHTTPClient(t)
-	token := m.NewToken(t, "awaits", `service "app" { policy = "read" }`)
-	r, b := &httpRow{method: "GET", path: "/v1/agent/service/app1"}, &bearer{secret: token.SecretID}
-	a, err := m.request(c, r, b, "")
-	if err != nil || a.status != http.StatusOK {
-		t.Fatal(err, a)
-	}
-	ended := make(chan *answer, 1)
-	go func() {
-		a, err := m.request(c, r, b, "wait=5m&hash="+a.header.Get("X-Consul-Contenthash"))
-		if err != nil {
-			a = &answer{body: err.Error()}
+	lab.Bubble(t, func(t *testing.T) {
+		m := newMatrix(t)
+		c := m.newHTTPClient()
+		token := m.NewToken(t, "awaits", `service "app" { policy = "read" }`)
+		r, b := &httpRow{method: "GET", path: "/v1/agent/service/app1"}, &bearer{secret: token.SecretID}
+		a, err := m.request(c, r, b, "")
+		if err != nil || a.status != http.StatusOK {
+			t.Fatal(err, a)
 		}
-		ended <- a
-	}()
-	if _, err := m.Client.ACL().TokenDelete(token.AccessorID, nil); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Client.Agent().ServiceRegister(&api.AgentServiceRegistration{ID: "app1", Name: "app", Port: 99}); err != nil {
-		t.Fatal(err)
-	}
-	if a := <-ended; a.status != http.StatusForbidden {
-		t.Errorf("the blocking query ended with %d %s, want 403", a.status, a.body)
-	}
+		ended := make(chan *answer, 1)
+		go func() {
+			a, err := m.request(c, r, b, "wait=5m&hash="+a.header.Get("X-Consul-Contenthash"))
+			if err != nil {
+				a = &answer{body: err.Error()}
+			}
+			ended <- a
+		}()
+		synctest.Wait()
+		if _, err := m.Client.ACL().TokenDelete(token.AccessorID, nil); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Client.Agent().ServiceRegister(&api.AgentServiceRegistration{ID: "app1", Name: "app", Port: 99}); err != nil {
+			t.Fatal(err)
+		}
+		if a := lab.Receive(t, ended); a.status != http.StatusForbidden {
+			t.Errorf("the blocking query ended with %d %s, want 403", a.status, a.body)
+		}
+	})
 }

@@ -8,10 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
+
 	"consul.internal/httpapi/edge"
 	"consul.internal/test/aclmatrix"
 	"consul.internal/test/harness"
-	"golang.org/x/sync/errgroup"
+	"consul.internal/test/lab"
 )
 
 // httpRow is a line of testdata/matrix/http.txt.
@@ -33,6 +35,11 @@ func (r *httpRow) name() string { return strings.TrimSpace(r.method + " " + r.pa
 // hides reports whether a missing permission removes something from the answer instead
 // of refusing the request.
 func (r *httpRow) hides() bool { return r.otherwise == "hidden" || r.otherwise == "masked" }
+
+// profiles reports whether the request starts the runtime's profiler or tracer.
+func (r *httpRow) profiles() bool {
+	return strings.HasPrefix(r.path, "/debug/pprof/profile") || strings.HasPrefix(r.path, "/debug/pprof/trace")
+}
 
 func readHTTPMatrix(t *testing.T) (rows []*httpRow) {
 	t.Helper()
@@ -150,9 +157,9 @@ func (a *answer) refused() bool {
 func (a *answer) lacks() bool { return strings.Contains(a.body, "lacks permission") }
 
 // newHTTPClient returns a client that follows no redirects and reuses connections.
-func newHTTPClient(t *testing.T) *http.Client {
-	tr := &http.Transport{MaxIdleConnsPerHost: matrixParallel}
-	t.Cleanup(tr.CloseIdleConnections)
+func (m *matrix) newHTTPClient() *http.Client {
+	tr := &http.Transport{DialContext: m.Transport.DialContext, MaxIdleConnsPerHost: matrixParallel}
+	m.t.Cleanup(tr.CloseIdleConnections)
 	return &http.Client{Transport: tr, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
@@ -225,7 +232,8 @@ func (r *httpRow) judge(b *bearer, a *answer, text string) string {
 // request had a token.
 func (r *httpRow) judgeHeader(b *bearer, a *answer) string {
 	const header = "X-Consul-Results-Filtered-By-Acls"
-	if want := r.otherwise == "hidden" && a.body != r.root && b.secret != ""; want != (a.header.Get(header) == "true") && r.otherwise == "hidden" {
+	if want := r.otherwise == "hidden" && a.body != r.root && b.secret != ""; want != (a.header.Get(header) == "true") &&
+		r.otherwise == "hidden" {
 		return "gets a wrong header for filtered results: " + strconv.FormatBool(!want)
 	}
 	return ""
@@ -239,33 +247,53 @@ const matrixParallel = 8
 // allows must succeed.
 func TestHTTPMatrix(t *testing.T) {
 	harness.Heavy(t)
-	rows, m := readHTTPMatrix(t), newMatrix(t)
-	m.checkRoutes(rows)
-	var ways []aclmatrix.Alternatives
+	lab.Bubble(t, func(t *testing.T) {
+		rows, m := readHTTPMatrix(t), newMatrix(t)
+		m.checkRoutes(rows)
+		rows = slices.DeleteFunc(rows, (*httpRow).profiles)
+		bearers := m.bearers(waysOf(rows))
+		c := m.newHTTPClient()
+		order := func(r *httpRow) int { // rows that hide something come first, before other requests change the data
+			switch {
+			case r.last:
+				return 3
+			case r.method != http.MethodGet:
+				return 2
+			case r.hides():
+				return 0
+			}
+			return 1
+		}
+		slices.SortStableFunc(rows, func(a, b *httpRow) int { return order(a) - order(b) })
+		asked := 0
+		for _, r := range rows {
+			asked += m.ask(t, c, r, bearers)
+		}
+		t.Logf("%d requests with %d tokens", asked, len(bearers))
+	})
+}
+
+// TestProfilerMatrix is TestHTTPMatrix for the profiler and the tracer. It runs in real time, because fake time stands still
+// while they wait for the runtime.
+func TestProfilerMatrix(t *testing.T) {
+	harness.Heavy(t)
+	n := lab.LaunchWithACLs(t, harness.Loopback(t))
+	m := &matrix{t: t, Agent: n.Agent, API: n.API, url: n.URL, things: map[string]string{}}
+	rows := readHTTPMatrix(t)
+	bearers, c := m.bearers(waysOf(rows)), m.newHTTPClient()
+	for _, r := range rows {
+		if r.profiles() {
+			m.ask(t, c, r, bearers)
+		}
+	}
+}
+
+// waysOf returns the permissions that each row takes.
+func waysOf(rows []*httpRow) (ways []aclmatrix.Alternatives) {
 	for _, r := range rows {
 		ways = append(ways, r.takes)
 	}
-	bearers := m.bearers(ways)
-	c := newHTTPClient(t)
-	order := func(r *httpRow) int { // rows that hide something come first, before other requests change the data
-		switch {
-		case r.last:
-			return 3
-		case r.method != http.MethodGet:
-			return 2
-		case r.hides():
-			return 0
-		}
-		return 1
-	}
-	slices.SortStableFunc(rows, func(a, b *httpRow) int { return order(a) - order(b) })
-	asked := 0
-	for _, r := range rows {
-		t.Run(r.name(), func(t *testing.T) {
-			asked += m.ask(t, c, r, bearers)
-		})
-	}
-	t.Logf("%d requests with %d tokens", asked, len(bearers))
+	return ways
 }
 
 // ask sends the request of a row with the token of each bearer and returns the number
@@ -285,7 +313,7 @@ func (m *matrix) ask(t *testing.T, c *http.Client, r *httpRow, bearers []*bearer
 		all = append(all, b)
 	}
 	if !single {
-		t.Error("no token of the test has the permissions")
+		t.Errorf("line %d: no token of the test has the permissions", r.line)
 	}
 	if r.last { // an allowed request ends the agent, so the refused ones come first
 		slices.SortStableFunc(all, func(a, b *bearer) int { return btoi(a.suffices(r.takes)) - btoi(b.suffices(r.takes)) })

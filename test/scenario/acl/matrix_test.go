@@ -37,7 +37,8 @@ import (
 // resource.
 func matrixNames() map[string][]string {
 	return map[string][]string{
-		"agent": {"node-a"}, "event": {"e"}, "intention": {"gate", "web"}, "key": {"k/a", "k/b", "k/none"}, "node": {"n1", "n9", "node-a", "node-a.dc1"},
+		"agent": {"node-a"}, "event": {"e"}, "intention": {"gate", "web"}, "key": {"k/a", "k/b", "k/none"},
+		"node":  {"n1", "n9", "node-a", "node-a.dc1"},
 		"query": {"q", "q9"}, "service": {"web", "db", "gate", "app", "consul"}, "session": {"n1", "node-a"},
 		"dns_zone": {"corp.example"},
 	}
@@ -59,27 +60,25 @@ func (b *bearer) suffices(w aclmatrix.Alternatives) bool { return b.all || b.Suf
 
 // matrix is a server that denies by default, with one object of each kind as test data.
 type matrix struct {
-	*lab.Real
-	t      *testing.T
-	url    string // where the requests of the rows go
-	clean  uint64 // index of the state in which the test data is complete
-	things map[string]string
-	made   atomic.Uint64
+	*lab.Agent
+	*lab.API
+	cluster *lab.Cluster // nil in real time
+	server  *lab.Member  // likewise
+	t       *testing.T
+	url     string // where the requests of the rows go
+	clean   uint64 // index of the state in which the test data is complete
+	things  map[string]string
+	made    atomic.Uint64
 }
 
 func newMatrix(t *testing.T, args ...string) *matrix {
 	t.Helper()
 	key := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
 	other := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("o", 32)))
-	args = append([]string{"-dev", "-ui", "-encrypt=" + key, "-hcl", lab.RootedIn}, args...)
-	m := &matrix{t: t, Real: lab.LaunchAt(t, "ERROR", harness.Loopback(t), lab.RootToken, args...)}
-	m.url = "http://" + m.Addr + ":8500"
-	harness.Await(t, "the first token", func() bool {
-		_, _, err := m.Client.ACL().TokenReadSelf(nil)
-		return err == nil
-	})
+	cluster, n := startDenying(t, append([]string{"-ui", "-encrypt=" + key}, args...)...)
+	m := &matrix{t: t, Agent: n.Agent, API: n.API, cluster: cluster, server: n, url: n.URL}
 	m.things = map[string]string{
-		"addr": m.Addr, "root": lab.RootToken, "key": key, "otherkey": other, "nobody": matrixNobody, "n1": matrixNode, "pem": publicKey(t),
+		"addr": n.IP, "root": lab.RootToken, "key": key, "otherkey": other, "nobody": matrixNobody, "n1": matrixNode, "pem": publicKey(t),
 	}
 	m.makeAccess()
 	m.makeEnrolment()
@@ -87,15 +86,14 @@ func newMatrix(t *testing.T, args ...string) *matrix {
 	if _, _, err := m.Client.Event().Fire(&api.UserEvent{Name: "e"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	harness.Await(t, "the event, and the agent's service in the catalog", func() bool {
+	cluster.Eventually(lab.Freshness, "the event, and the agent's service in the catalog", n.HasInstances("app", 1), func() error {
 		events, _, err := m.Client.Event().List("e", nil)
-		app, _, err2 := m.Client.Catalog().Service("app", "", nil)
-		return err == nil && err2 == nil && len(events) == 1 && len(app) == 1
+		return lab.Unless(len(events) == 1, "got %d events, %v; want 1", len(events), err)
 	})
 	return m
 }
 
-// created is good for methods that also return write metadata.
+// created is harness.Good for methods that also return write metadata.
 func created[T any](v T, _ *api.WriteMeta, err error) func(*testing.T) T { return harness.Good(v, err) }
 
 // publicKey returns a new public key in PEM, escaped for a JSON string.

@@ -32,70 +32,74 @@ type declaredWrite struct {
 // TestWritesDoNoMoreThanAsked sends each write of the route table with parts that the agent does not understand.
 func TestWritesDoNoMoreThanAsked(t *testing.T) {
 	harness.Heavy(t)
-	m, c := newMatrix(t), newHTTPClient(t)
-	writes := m.declaredWrites()
-	send := func(r httpRow, body, query string) *answer {
-		t.Helper()
-		r.body = body
-		return harness.Good(m.request(c, &r, &bearer{secret: lab.RootToken}, query))(t)
-	}
-	before := m.stored(c)
-	for _, name := range slices.Sorted(maps.Keys(writes)) {
-		w := writes[name]
-		for _, r := range w.rows {
-			refused := func(body, query, text string) {
-				t.Helper()
-				if a := send(*r, body, query); a.status != http.StatusBadRequest || !strings.Contains(strings.ToLower(a.body), strings.ToLower(text)) {
-					t.Errorf("%s %s %s with ?%s: got %d %.200s, want 400 with %q", r.method, r.path, body, query, a.status, a.body, text)
+	lab.Bubble(t, func(t *testing.T) {
+		m := newMatrix(t)
+		c := m.newHTTPClient()
+		writes := m.declaredWrites()
+		send := func(r httpRow, body, query string) *answer {
+			t.Helper()
+			r.body = body
+			return harness.Good(m.request(c, &r, &bearer{secret: lab.RootToken}, query))(t)
+		}
+		before := m.stored(c)
+		for _, name := range slices.Sorted(maps.Keys(writes)) {
+			w := writes[name]
+			for _, r := range w.rows {
+				refused := func(body, query, text string) {
+					t.Helper()
+					if a := send(*r, body, query); a.status != http.StatusBadRequest ||
+						!strings.Contains(strings.ToLower(a.body), strings.ToLower(text)) {
+						t.Errorf("%s %s %s with ?%s: got %d %.200s, want 400 with %q", r.method, r.path, body, query, a.status, a.body, text)
+					}
+				}
+				if w.parameters != "read" {
+					refused(r.body, "dry_run", "dry_run")
+					refused(r.body, "flags=1;cas=1", "query string")
+					refused(r.body, "cas=1%", "query string")
+				}
+				if w.parameters == "declared" {
+					refused(r.body, "only=keys", `"only"`)
+				}
+				for _, place := range w.places(m.fill(r.body)) {
+					if !slices.Contains(w.warns, cmp.Or(place, "top")) {
+						refused(withObject(t, m.fill(r.body), place, unknownField), "", unknownField)
+					}
 				}
 			}
-			if w.parameters != "read" {
-				refused(r.body, "dry_run", "dry_run")
-				refused(r.body, "flags=1;cas=1", "query string")
-				refused(r.body, "cas=1%", "query string")
-			}
-			if w.parameters == "declared" {
-				refused(r.body, "only=keys", `"only"`)
-			}
-			for _, place := range w.places(m.fill(r.body)) {
-				if !slices.Contains(w.warns, cmp.Or(place, "top")) {
-					refused(withObject(t, m.fill(r.body), place, unknownField), "", unknownField)
-				}
+			if after := m.stored(c); after != before {
+				t.Fatalf("a refused %s has changed the state from\n%s\nto\n%s", name, before, after)
 			}
 		}
-		if after := m.stored(c); after != before {
-			t.Fatalf("a refused %s has changed the state from\n%s\nto\n%s", name, before, after)
-		}
-	}
 
-	// What is accepted has the same status as without the addition.
-	const common = "dc=dc1&datacenter=dc1&pretty&ns=default&partition=default&wait=1s&relay-factor=0"
-	for _, name := range slices.Sorted(maps.Keys(writes)) {
-		w := writes[name]
-		r := w.rows[0]
-		if r.once || r.last {
-			continue
-		}
-		m.reset()
-		query := common
-		if w.parameters == "ignored" {
-			query += "&unknown=1&dry-run=false"
-		}
-		if a := send(*r, r.body, query); !slices.Contains(r.passes, a.status) || strings.Contains(a.body, "Invalid query") {
-			t.Errorf("%s with ?%s: got %d %.200s, want %v", r.name(), query, a.status, a.body, r.passes)
-		}
-		for _, place := range w.warns {
-			place = strings.TrimPrefix(place, "top")
+		// What is accepted has the same status as without the addition.
+		const common = "dc=dc1&datacenter=dc1&pretty&ns=default&partition=default&wait=1s&relay-factor=0"
+		for _, name := range slices.Sorted(maps.Keys(writes)) {
+			w := writes[name]
+			r := w.rows[0]
+			if r.once || r.last {
+				continue
+			}
 			m.reset()
-			plain := send(*r, withObject(t, m.fill(r.body), place, ""), "")
-			m.reset()
-			a := send(*r, withObject(t, m.fill(r.body), place, unknownField), "")
-			if a.status != plain.status || !strings.Contains(fmt.Sprint(warning.From(a.header)), unknownField) {
-				t.Errorf("%s with an unknown field in %q: got %d %.200s and the warnings %q, want %d and a warning",
-					r.name(), place, a.status, a.body, warning.From(a.header), plain.status)
+			query := common
+			if w.parameters == "ignored" {
+				query += "&unknown=1&dry-run=false"
+			}
+			if a := send(*r, r.body, query); !slices.Contains(r.passes, a.status) || strings.Contains(a.body, "Invalid query") {
+				t.Errorf("%s with ?%s: got %d %.200s, want %v", r.name(), query, a.status, a.body, r.passes)
+			}
+			for _, place := range w.warns {
+				place = strings.TrimPrefix(place, "top")
+				m.reset()
+				plain := send(*r, withObject(t, m.fill(r.body), place, ""), "")
+				m.reset()
+				a := send(*r, withObject(t, m.fill(r.body), place, unknownField), "")
+				if a.status != plain.status || !strings.Contains(fmt.Sprint(warning.From(a.header)), unknownField) {
+					t.Errorf("%s with an unknown field in %q: got %d %.200s and the warnings %q, want %d and a warning",
+						r.name(), place, a.status, a.body, warning.From(a.header), plain.status)
+				}
 			}
 		}
-	}
+	})
 }
 
 // declaredWrites returns the writes of the route table by name. Each must have a declaration, a line and a request.

@@ -1,6 +1,7 @@
 package acl_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -22,8 +23,20 @@ func withPolicy(policy string) string {
 	return fmt.Sprintf("acl { enabled = true, default_policy = %q, token_ttl = \"1h\", tokens { initial_management = %q } }\n", policy, lab.RootToken)
 }
 
+// launchWithFile starts an agent with a configuration file. The returned function rewrites the file and reloads the agent.
+func launchWithFile(t *testing.T, config string, args ...string) (*lab.Real, func(string)) {
+	t.Helper()
+	file := lab.NewConfigFile(t, config)
+	n := lab.Launch(t, harness.Loopback(t), lab.RootToken, append(args, file.Flag())...)
+	harness.Eventually(t, "the first token", func(context.Context) error {
+		_, _, err := n.Client.ACL().TokenReadSelf(nil)
+		return err
+	})
+	return n, func(config string) { n.Reconfigure(t, file, config) }
+}
+
 // logged follows the agent's log, and returns a function that waits for a line with all parts.
-func logged(n *lab.Real, t *testing.T) func(parts ...string) {
+func logged(t *testing.T, n *lab.Real) func(parts ...string) {
 	t.Helper()
 	lines, err := n.Client.Agent().Monitor("warn", t.Context().Done(), new(api.QueryOptions).WithContext(t.Context()))
 	if err != nil {
@@ -45,6 +58,7 @@ func logged(n *lab.Real, t *testing.T) func(parts ...string) {
 
 // TestACLDefaultPolicyByReload goes from allow to deny and back, with a watch, a blocked query,
 // cached rights and DNS at a server and a client.
+// It runs in real time, because the watch dials its handler through the kernel.
 func TestACLDefaultPolicyByReload(t *testing.T) {
 	calls := make(chan int, 100)
 	handler := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -54,15 +68,15 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 	}))
 	defer handler.Close()
 	watch := fmt.Sprintf(`watches = [{ type = "service", service = "web", handler_type = "http", http_handler_config { path = %q } }]`, handler.URL)
-	server, reloadServer := lab.LaunchWithFile(t, lab.RootToken, withPolicy("allow"), "-dev", "-node=s")
+	server, reloadServer := launchWithFile(t, withPolicy("allow"), "-dev", "-node=s")
 	register := func(node string) {
 		harness.Good(server.Client.Catalog().Register(&api.CatalogRegistration{
 			Node: node, Address: "10.0.0.1", Service: &api.AgentService{Service: "web", Port: 80},
 		}, nil))(t)
 	}
 	register("n1")
-	client, reloadClient := lab.LaunchWithFile(t, lab.RootToken, withPolicy("allow")+watch, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.Addr)
-	serverLog, clientLog, anonymous := logged(server, t), logged(client, t), client.With(t, "")
+	client, reloadClient := launchWithFile(t, withPolicy("allow")+watch, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+server.Addr)
+	serverLog, clientLog, anonymous := logged(t, server), logged(t, client), client.With(t, "")
 	called := func(want int) {
 		t.Helper()
 		harness.Await(t, "the handler", func() bool { return len(calls) > 0 })
@@ -73,7 +87,11 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 	answers := func(rcode int) {
 		t.Helper()
 		for _, n := range []*lab.Real{server, client} {
-			harness.Await(t, dns.RcodeToString[rcode], func() bool { return n.Dig(t, "web.service.consul.", dns.TypeA).Rcode == rcode })
+			harness.Eventually(t, dns.RcodeToString[rcode], func(ctx context.Context) error {
+				r, err := dns.ExchangeContext(ctx, new(dns.Msg).SetQuestion("web.service.consul.", dns.TypeA), n.Addr+":8600")
+				harness.Must(t, err)
+				return lab.Unless(r.Rcode == rcode, "got %v", r)
+			})
 		}
 	}
 	called(1)
@@ -130,55 +148,56 @@ func TestACLDefaultPolicyByReload(t *testing.T) {
 // TestACLRemoteNamesWithOwnToken checks which DNS tokens other than its own a server relays the
 // names of a remote datacenter to, and that it stops when such a token is deleted.
 func TestACLRemoteNamesWithOwnToken(t *testing.T) {
-	one := lab.LaunchWithACLs(t, harness.Loopback(t), "-datacenter=dc1", "-node=one")
-	launchSecondary(t, one)
-	client := lab.Launch(t, harness.Loopback(t), lab.RootToken, "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+one.Addr, "-hcl", lab.DenyAll)
-	token := func(local bool, datacenters ...string) *api.ACLToken {
-		created, _, err := one.Client.ACL().TokenCreate(&api.ACLToken{Local: local,
-			TemplatedPolicies: []*api.ACLTemplatedPolicy{{TemplateName: "builtin/dns", Datacenters: datacenters}}}, nil)
-		return harness.Good(created, err)(t)
-	}
-	set := func(n *lab.Real, secret string) {
-		harness.Await(t, "the servers", func() bool { _, err := n.Client.Agent().UpdateDNSToken(secret, nil); return err == nil })
-	}
-	answers := func(what, part string) {
-		t.Helper()
-		harness.Await(t, what, func() bool { return strings.Contains(client.Dig(t, "two.node.dc2.consul.", dns.TypeA).String(), part) })
-	}
-	rejected := func(what string) {
-		t.Helper()
-		harness.Await(t, "a refusal of "+what, func() bool {
-			r, err := dns.Exchange(new(dns.Msg).SetQuestion("two.node.dc2.consul.", dns.TypeA).SetEdns0(1232, false), client.Addr+":8600")
-			return err == nil && r.Rcode == dns.RcodeServerFailure && strings.Contains(r.String(), "Prohibited")
-		})
-	}
-	own := token(false)
-	set(client, own.SecretID)
-	rejected("a server that may read nothing")
-	set(one, lab.RootToken)
-	answers("the name", "ANSWER: 1")
-	for what, secret := range map[string]string{
-		"no token": "", "a local token": token(true).SecretID, "a token for dc1": token(false, "dc1").SecretID,
-		"a token for some names": one.NewToken(t, "some", `node_prefix "" { policy = "read" }`).SecretID,
-	} {
-		set(client, secret)
-		rejected(what)
-	}
-	set(client, own.SecretID)
-	answers("the name again", "ANSWER: 1")
-	harness.Good(one.Client.ACL().TokenDelete(own.AccessorID, nil))(t)
-	rejected("a deleted token")
+	lab.Bubble(t, func(t *testing.T) {
+		cluster, one := startDenying(t)
+		launchSecondary(cluster, one)
+		client := cluster.Launch("c", lab.RootToken, "-retry-join="+one.IP, "-hcl", lab.DenyAll)
+		client.AwaitReady()
+		token := func(local bool, datacenters ...string) *api.ACLToken {
+			created, _, err := one.Client.ACL().TokenCreate(&api.ACLToken{Local: local,
+				TemplatedPolicies: []*api.ACLTemplatedPolicy{{TemplateName: "builtin/dns", Datacenters: datacenters}}}, nil)
+			return harness.Good(created, err)(t)
+		}
+		answers := client.HasRecords("two.node.dc2.consul.", dns.TypeA, 1)
+		rejected := func(what string) {
+			t.Helper()
+			cluster.Eventually(lab.Freshness, "a refusal of "+what, func() error {
+				r := client.Dig("two.node.dc2.consul.", dns.TypeA)
+				return lab.Unless(r.Rcode == dns.RcodeServerFailure && strings.Contains(r.String(), "Prohibited"), "got %v", r)
+			})
+		}
+		own := token(false)
+		setDNSToken(t, client, own.SecretID)
+		rejected("a server that may read nothing")
+		setDNSToken(t, one, lab.RootToken)
+		cluster.Eventually(lab.Freshness, "the name", answers)
+		for what, secret := range map[string]string{
+			"no token": "", "a local token": token(true).SecretID, "a token for dc1": token(false, "dc1").SecretID,
+			"a token for some names": one.NewToken(t, "some", `node_prefix "" { policy = "read" }`).SecretID,
+		} {
+			setDNSToken(t, client, secret)
+			rejected(what)
+		}
+		setDNSToken(t, client, own.SecretID)
+		cluster.Eventually(lab.Freshness, "the name again", answers)
+		harness.Good(one.Client.ACL().TokenDelete(own.AccessorID, nil))(t)
+		rejected("a deleted token")
+	})
 }
 
 // TestDNSTokenAppliesAtOnce checks that a server answers the next query with a new DNS token.
 func TestDNSTokenAppliesAtOnce(t *testing.T) {
-	n := lab.LaunchWithACLs(t, harness.Loopback(t), "-node=s")
-	answers := func(token string) bool {
-		harness.Good(n.Client.Agent().UpdateDNSToken(token, nil))(t)
-		return len(n.Dig(t, "s.node.consul.", dns.TypeA).Answer) > 0
-	}
-	harness.Await(t, "its node", func() bool { return answers(lab.RootToken) })
-	if without, with := answers(""), answers(lab.RootToken); without || !with {
-		t.Errorf("answered without the token: %v; with it: %v", without, with)
-	}
+	lab.Bubble(t, func(t *testing.T) {
+		cluster, n := startDenying(t)
+		answers := func(token string) bool {
+			harness.Good(n.Client.Agent().UpdateDNSToken(token, nil))(t)
+			return len(n.Dig("node-a.node.consul.", dns.TypeA).Answer) > 0
+		}
+		cluster.Eventually(lab.Freshness, "its node", func() error {
+			return lab.Unless(answers(lab.RootToken), "got no record")
+		})
+		if without, with := answers(""), answers(lab.RootToken); without || !with {
+			t.Errorf("answered without the token: %v; with it: %v", without, with)
+		}
+	})
 }
