@@ -85,7 +85,7 @@ func startFormerLinks(t *testing.T, former, dnsRules string) *upgradeLinks {
 func (u *upgradeLinks) upgrade(dc string) {
 	u.t.Log("upgrading", dc)
 	s, newer := u.servers[dc], harness.Binary(u.t)
-	interrupt(s.Process, u.t)
+	interrupt(u.t, s.Process)
 	s.Process = lab.Spawn(u.t, newer, s.Addr, s.Dir, s.args...)
 	s.AwaitLeader(u.t)
 }

@@ -45,7 +45,7 @@ func formerBinary(t *testing.T) string {
 }
 
 // interrupt ends the server with SIGINT and waits for it.
-func interrupt(p *lab.Process, t *testing.T) {
+func interrupt(t *testing.T, p *lab.Process) {
 	t.Helper()
 	if err := p.Cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
@@ -218,7 +218,7 @@ func (u *upgradeCluster) do(step upgradeStep) {
 	if step.kill {
 		s.Kill(u.t)
 	} else {
-		interrupt(s, u.t)
+		interrupt(u.t, s)
 	}
 	switch step.action {
 	case upgradeServer, downgradeServer:
@@ -335,7 +335,8 @@ func (u *upgradeCluster) finish() {
 		if strings.Contains(text, "r1") {
 			return true
 		}
-		u.servers[0].Request(t, http.MethodPut, "/v1/catalog/register", []byte(in)) // the leader checks once a second what all servers support
+		u.servers[0].Request(t, http.MethodPut, "/v1/catalog/register",
+			[]byte(in)) // the leader checks once a second what all servers support
 		return false
 	})
 	u.mesh.finish()
@@ -401,7 +402,8 @@ func (u *upgradeCluster) write() *upgradeWriter {
 				name := fmt.Sprintf("w%d-%d", i, n)
 				body := fmt.Sprintf(`{"Node":"n-%s","Address":"10.0.0.1","Locality":{"Region":"r1","Zone":"z"},"Service":{"Service":"%s","Port":1,"Ports":[{"Name":"a","Port":1,"Default":true}],"Locality":{"Region":"r1"},
 "Proxy":{"LocalServiceSocketPath":"/s"}},"Check":{"CheckID":"%s","Status":"passing","Definition":{"SessionName":"x","Interval":"1s"}}}`, name, name, name)
-				if w.put(client, "http://"+addr+":8500/v1/catalog/register", body) && w.put(client, "http://"+addr+":8500/v1/kv/"+name, name) {
+				if w.put(client, "http://"+addr+":8500/v1/catalog/register", body) &&
+					w.put(client, "http://"+addr+":8500/v1/kv/"+name, name) {
 					w.mu.Lock()
 					w.acked = append(w.acked, name)
 					w.mu.Unlock()
