@@ -28,6 +28,7 @@ func Spawn(t testing.TB, bin, addr, dir string, args ...string) *Process {
 	return p
 }
 
+// Register adds a passing service to the catalog. It returns the service's index, or 0 if only the write has succeeded.
 func (p *Process) Register(name string) (uint64, error) {
 	_, err := p.Client.Catalog().Register(&api.CatalogRegistration{
 		Node: "ext", Address: "10.0.0.1",

@@ -2,14 +2,8 @@ package lab
 
 import (
 	"context"
-	"errors"
-	"net"
-	"net/netip"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/miekg/dns"
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
@@ -17,21 +11,20 @@ import (
 	"consul.internal/test/harness"
 )
 
-// Real is an agent in this process, on its own loopback address.
+// Real is an agent in this process, on its own loopback address and in real time. It is only for tests that need the kernel.
 type Real struct {
 	*Agent
 	*API
 	Addr string
-	Args []string
 }
 
 // StartReal starts a server and waits until it is the leader and in the catalog.
 func StartReal(t *testing.T, addr string, args ...string) *Real {
 	t.Helper()
 	n := Launch(t, addr, "", args...)
-	harness.Await(t, "a leader in the catalog", func() bool {
-		services, _, err := n.Client.Health().Service("consul", "", true, nil)
-		return err == nil && len(services) == 1
+	harness.Eventually(t, "a leader in the catalog", func(context.Context) error {
+		servers, _, err := n.Client.Health().Service("consul", "", true, nil)
+		return Unless(len(servers) == 1, "got %d servers, %v; want 1", len(servers), err)
 	})
 	return n
 }
@@ -46,9 +39,10 @@ func Launch(t *testing.T, addr, token string, args ...string) *Real {
 // LaunchAt is Launch with another log level.
 func LaunchAt(t *testing.T, level, addr, token string, args ...string) *Real {
 	t.Helper()
-	n := &Real{Addr: addr, Args: append([]string{"-bind=" + addr, "-client=" + addr, "-node=node-a"}, args...)}
+	n := &Real{Addr: addr}
+	args = append([]string{"-bind=" + addr, "-client=" + addr, "-node=node-a"}, args...)
 	load := func() (*configs.Settings, error) {
-		settings, _, err := configs.Load(n.Args, configs.SystemHost())
+		settings, _, err := configs.Load(args, configs.SystemHost())
 		return settings, err
 	}
 	log := harness.Good(logx.New(logx.Config{Level: level, Name: "agent"}, testWriter{t}))(t)
@@ -63,17 +57,6 @@ func LaunchAt(t *testing.T, level, addr, token string, args ...string) *Real {
 	return n
 }
 
-// Dig sends a query to the agent's DNS server.
-func (n *Real) Dig(t *testing.T, name string, qtype uint16) *dns.Msg {
-	t.Helper()
-	m := new(dns.Msg).SetQuestion(name, qtype)
-	r, _, err := new(dns.Client).ExchangeContext(t.Context(), m, netip.MustParseAddr(n.Addr).String()+":8600")
-	if err != nil {
-		t.Fatalf("dig %s: %v", name, err)
-	}
-	return r
-}
-
 type testWriter struct{ t *testing.T }
 
 func (w testWriter) Write(p []byte) (int, error) {
@@ -82,45 +65,13 @@ func (w testWriter) Write(p []byte) (int, error) {
 }
 
 // LaunchWithACLs starts a server that denies by default. The client of the returned node
-// uses rootToken, which has all permissions.
+// uses RootToken, which has all permissions.
 func LaunchWithACLs(t *testing.T, addr string, args ...string) *Real {
 	t.Helper()
 	n := Launch(t, addr, RootToken, append([]string{"-dev", "-hcl", RootedIn}, args...)...)
-	harness.Await(t, "the first token", func() bool {
+	harness.Eventually(t, "the first token", func(context.Context) error {
 		_, _, err := n.Client.ACL().TokenReadSelf(nil)
-		return err == nil
+		return err
 	})
 	return n
-}
-
-// LaunchWithFile starts an agent with a configuration file. The returned function
-// rewrites the file and reloads the agent.
-func LaunchWithFile(t *testing.T, token, config string, args ...string) (*Real, func(string)) {
-	t.Helper()
-	path := harness.Write(t, filepath.Join(t.TempDir(), "a.hcl"), config)
-	n := Launch(t, harness.Loopback(t), token, append(args, "-config-file="+path)...)
-	harness.Await(t, "the servers", func() bool {
-		leader, err := n.Client.Status().Leader()
-		return err == nil && leader != ""
-	})
-	return n, func(config string) {
-		t.Helper()
-		harness.Write(t, path, config)
-		if err := n.Client.Agent().Reload(); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-// FromIP is a network that dials from one address, so that the test can find the
-// connection in the log.
-type FromIP string
-
-func (f FromIP) Listen(context.Context, string) (net.Listener, error) {
-	return nil, errors.ErrUnsupported
-}
-
-func (f FromIP) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(string(f))}}
-	return d.DialContext(ctx, "tcp", addr)
 }

@@ -63,9 +63,12 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		let  bool // the certificate is valid
 	}{
 		{"no certificate", "127.201.0.1", nil, false},
-		{"another CA", "127.201.0.2", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "foreign"), foreign, tlsx.Server, "dc1", -hour, hour)}, false},
-		{"expired", "127.201.0.3", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "expired"), ca, tlsx.Server, "dc1", -2*hour, -hour)}, false},
-		{"not yet valid", "127.201.0.4", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "early"), ca, tlsx.Server, "dc1", hour, 2*hour)}, false},
+		{"another CA", "127.201.0.2", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "foreign"), foreign,
+			tlsx.Server, "dc1", -hour, hour)}, false},
+		{"expired", "127.201.0.3", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "expired"), ca, tlsx.Server,
+			"dc1", -2*hour, -hour)}, false},
+		{"not yet valid", "127.201.0.4", []tls.Certificate{lab.CertificateOf(t, filepath.Join(dir, "early"), ca,
+			tlsx.Server, "dc1", hour, 2*hour)}, false},
 		{"valid", "127.201.0.9", []tls.Certificate{own}, true},
 	}
 	for _, s := range strangers {
@@ -77,7 +80,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		}
 		client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 			TLSClientConfig: cfg, DisableKeepAlives: true,
-			DialContext: func(ctx context.Context, _, at string) (net.Conn, error) { return lab.FromIP(s.ip).Dial(ctx, at) },
+			DialContext: func(ctx context.Context, _, at string) (net.Conn, error) { return fromIP(s.ip).Dial(ctx, at) },
 		}}
 		for _, method := range []string{http.MethodGet, http.MethodPut} {
 			req, err := http.NewRequest(method, "https://"+addr+":8501/v1/kv/secret", strings.NewReader("stolen"))
@@ -90,7 +93,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 				_ = r.Body.Close()
 			}
 		}
-		raw, err := lab.FromIP(s.ip).Dial(t.Context(), addr+":8300")
+		raw, err := fromIP(s.ip).Dial(t.Context(), addr+":8300")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +106,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 		_ = c.Close()
 	}
 	for ip, text := range map[string]string{"127.201.0.5": http2, "127.201.0.6": "\xc1\x01"} { // RPC and raft without TLS
-		c, err := lab.FromIP(ip).Dial(t.Context(), addr+":8300")
+		c, err := fromIP(ip).Dial(t.Context(), addr+":8300")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,7 +138,7 @@ ports { https = 8501 http = 8500 }`, caFile, filepath.Join(dir, "server", "cert.
 			t.Fatal(err)
 		}
 		m, err := wire.New(wire.DefaultConfig(), stubs.Wire(wire.Deps{
-			Network: lab.FromIP(ip), TLS: s.InternalRPC, NodeID: "00000000-0000-4000-8000-000000000001",
+			Network: fromIP(ip), TLS: s.InternalRPC, NodeID: "00000000-0000-4000-8000-000000000001",
 		}))
 		if err != nil {
 			t.Fatal(err)
@@ -221,4 +224,17 @@ func checkMembershipCalls(t *testing.T, m *wire.Mux, server string, denied bool)
 	if _, err := rpc.Call(t.Context(), c, rpc.RaftDemote, &rpc.RaftDemoteRequest{}); errors.Is(err, fault.Denied) != denied {
 		t.Errorf("Raft.Demote: %v, want denied = %t", err, denied)
 	}
+}
+
+// fromIP is a network that dials from one address, so that the test can find the
+// connection in the log.
+type fromIP string
+
+func (f fromIP) Listen(context.Context, string) (net.Listener, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (f fromIP) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(string(f))}}
+	return d.DialContext(ctx, "tcp", addr)
 }
