@@ -98,8 +98,9 @@ func statuses(t *testing.T, text string) (all []int) {
 // a route.
 func (m *matrix) checkRoutes(rows []*httpRow) {
 	m.t.Helper()
+	routes := m.HTTP.Routes() // each call parses the templates of the web UI
 	mux, without := http.NewServeMux(), map[string]map[string]bool{}
-	for _, rt := range m.HTTP.Routes() {
+	for _, rt := range routes {
 		pattern := rt.Path
 		if strings.HasSuffix(pattern, "/") {
 			pattern += "{item...}"
@@ -116,7 +117,7 @@ func (m *matrix) checkRoutes(rows []*httpRow) {
 			m.t.Fatalf("line %d: %v", r.line, err)
 		}
 		_, pattern := mux.Handler(req)
-		if without[pattern] == nil || !slices.ContainsFunc(m.HTTP.Routes(), func(rt edge.Route) bool {
+		if without[pattern] == nil || !slices.ContainsFunc(routes, func(rt edge.Route) bool {
 			return strings.TrimSuffix(pattern, "{item...}") == rt.Path && slices.Contains(rt.Methods, r.method)
 		}) {
 			m.t.Errorf("line %d: no route for %s %s", r.line, r.method, r.path)
