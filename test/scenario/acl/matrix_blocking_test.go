@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -163,13 +164,15 @@ func (m *matrix) revoke(t *testing.T, w *blocked) {
 			t.Fatal(err)
 		}
 	}
+	within := lab.Freshness
 	if w.row.path == leafPath { // this one only at the next certificate
+		within += 5 * time.Second // agents spread their renewals after a rotation
 		rotate := &api.CAConfig{Provider: "consul", Config: map[string]any{"PrivateKeyType": "ec", "PrivateKeyBits": 384}}
 		if _, err := m.Client.Connect().CASetConfig(rotate, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	m.cluster.Eventually(lab.Freshness, w.row.name(), func() error {
+	m.cluster.Eventually(within, w.row.name(), func() error {
 		return lab.Unless(len(w.ended) > 0, "the query still blocks without its %s", w.how)
 	})
 	if a := <-w.ended; a.status != http.StatusForbidden || !strings.Contains(a.body, want) {
