@@ -1,5 +1,5 @@
 #!/bin/bash
-# interop-mesh.sh BINARY RUN [SKIP]: runs tests of test/interop/mesh. They get network, mount,
+# interop-mesh.sh BINARY RUN [SKIP]: runs tests and benchmarks of test/interop/mesh. They get network, mount,
 # process and cgroup namespaces of their own, so that routes, rules and programs end with them.
 # Needs root. On Debian it installs missing programs, without starting them as services.
 set -euo pipefail
@@ -37,6 +37,6 @@ echo "nameserver 127.0.0.2" >"$work/resolv.conf"
 		mkdir /sys/fs/cgroup/init.scope # as systemd does, so that this counts as a whole machine
 		mount --bind "$MESH_WORK/resolv.conf" /etc/resolv.conf
 		systemd/mesh-redirect start
-		mesh.test -test.v -test.timeout 30m -test.run "$0" -test.skip "$1"
+		mesh.test -test.v -test.timeout 30m -test.run "$0" -test.bench "$0" -test.benchtime 10x -test.skip "$1"
 		systemd/mesh-redirect stop' "$2" "${3:-}"
 )

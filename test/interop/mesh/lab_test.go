@@ -60,7 +60,7 @@ func serve(l net.Listener, handle func(net.Conn)) {
 	}
 }
 
-func listen(t *testing.T, addr string, handle func(net.Conn)) {
+func listen(t testing.TB, addr string, handle func(net.Conn)) {
 	l := must(net.Listen("tcp", addr))
 	t.Cleanup(func() { _ = l.Close() })
 	go serve(l, handle)
@@ -128,13 +128,13 @@ func exchange(c net.Conn, size int) error {
 	return err
 }
 
-func eventually(t *testing.T, what string, try func() error) {
+func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
 	harness.Within(t, 90*time.Second, what, try)
 }
 
 // reaches waits until a connection to addr leads to the echo with a greeting.
-func reaches(t *testing.T, addr string, greeting byte) {
+func reaches(t testing.TB, addr string, greeting byte) {
 	t.Helper()
 	eventually(t, addr, func() error {
 		if by, err := call(addr, 100); err != nil || by != greeting {
@@ -180,12 +180,12 @@ func run(args ...string) (string, error) {
 // process is a program in a cgroup of its own, which has its children too.
 type process struct {
 	harness.Process
-	t      *testing.T
+	t      testing.TB
 	args   []string
 	cgroup string
 }
 
-func start(t *testing.T, args ...string) *process {
+func start(t testing.TB, args ...string) *process {
 	p := &process{t: t, args: args, cgroup: "system.slice/" + rand.Text() + ".service"}
 	p.start()
 	return p
@@ -245,7 +245,7 @@ type agent struct {
 	ip, url string
 }
 
-func newAgent(t *testing.T, n int, config ...string) *agent {
+func newAgent(t testing.TB, n int, config ...string) *agent {
 	ip := fmt.Sprint("127.0.0.", n)
 	args := []string{"-node", fmt.Sprint("n", n), "-data-dir", dir()}
 	own := `connect { builtin_proxy = true redirect_port = -1 }`

@@ -26,7 +26,7 @@ func twoVersions(t *testing.T) (config string) {
 }
 
 // percentOfB returns how many of a hundred connections reach the program b, out of n.
-func percentOfB(t *testing.T, addr string, n int) (percent float64) {
+func percentOfB(t testing.TB, addr string, n int) (percent float64) {
 	t.Helper()
 	for range n {
 		by, err := call(addr, 1)
@@ -129,25 +129,27 @@ func TestFirstConnectionAndExplainWithoutServers(t *testing.T) {
 	web.says(t, "consul explain web split", "Allowed: web => split, which leads to b", "50% dc1 b - n3")
 }
 
-// TestSpeedOfPostQuantum prints the cost of connect.post_quantum. The two callers take turns, so that both see the same load.
-func TestSpeedOfPostQuantum(t *testing.T) {
-	listen(t, "127.0.0.1:7000", echo('a'))
-	newAgent(t, 1)
-	db := newAgent(t, 3, service("db", 7000))
+// BenchmarkSpeedOfPostQuantum measures the cost of connect.post_quantum. The two callers take turns, so that both see the same load.
+func BenchmarkSpeedOfPostQuantum(b *testing.B) {
+	listen(b, "127.0.0.1:7000", echo('a'))
+	newAgent(b, 1)
+	db := newAgent(b, 3, service("db", 7000))
 	callers := []*agent{
-		newAgent(t, 2, caller("db")),
-		newAgent(t, 4, strings.Replace(caller("db"), "9000", "9001", 1), `connect { post_quantum = true }`),
+		newAgent(b, 2, caller("db")),
+		newAgent(b, 4, strings.Replace(caller("db"), "9000", "9001", 1), `connect { post_quantum = true }`),
 	}
+	const conns = 300
 	var used [2]time.Duration
-	for range 10 {
+	for b.Loop() {
 		for n, web := range callers {
 			addr := fmt.Sprint("127.0.0.1:", 9000+n)
-			reaches(t, addr, 'a')
+			reaches(b, addr, 'a')
 			before := web.cpu() + db.cpu()
-			percentOfB(t, addr, 300)
+			percentOfB(b, addr, conns)
 			used[n] += web.cpu() + db.cpu() - before
 		}
 	}
-	t.Logf("processor time of both proxies for a new connection: %v, and %v with post_quantum: %.2f times as much",
-		used[0]/3000, used[1]/3000, float64(used[1])/float64(used[0]))
+	b.ReportMetric(float64(used[0].Microseconds())/float64(b.N*conns), "cpu-µs/conn")
+	b.ReportMetric(float64(used[1].Microseconds())/float64(b.N*conns), "post-quantum-cpu-µs/conn")
+	b.ReportMetric(float64(used[1])/float64(used[0]), "ratio")
 }
