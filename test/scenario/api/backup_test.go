@@ -3,21 +3,20 @@ package api_test
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
-	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/internal/snapfile"
 	"consul.internal/test/harness"
 	"consul.internal/test/lab"
-	"consul.internal/test/memnet"
 )
 
 var backupSize = flag.Int("backup.size", 0, "MB of keys that TestBackup also saves and restores")
@@ -25,52 +24,56 @@ var backupSize = flag.Int("backup.size", 0, "MB of keys that TestBackup also sav
 const backupValue = 500_000 // bytes; random values, which gzip cannot compress
 
 // TestBackup saves snapshots at the leader, at a follower and at a client agent during
-// writes, and restores each in an empty server.
+// writes, and restores each in an empty server. It runs in real time, because a large snapshot must fit into the real timeouts.
 func TestBackup(t *testing.T) {
-	lab.Bubble(t, func(t *testing.T) {
-		cluster := lab.NewCluster(t)
-		var servers []*lab.Member
-		for i := range 3 {
-			servers = append(servers, cluster.Launch(fmt.Sprint("s", i), "", "-server", "-bootstrap-expect=3", "-retry-join=s0"))
+	var servers []*lab.Real
+	for i := range 3 {
+		args := []string{"-server", "-bootstrap-expect=3", fmt.Sprintf("-node=s%d", i), "-data-dir=" + t.TempDir()}
+		if i > 0 {
+			args = append(args, "-retry-join="+servers[0].Addr)
 		}
-		client := cluster.Launch("c", "", "-retry-join=s0")
-		cluster.Settle()
-		leads := slices.IndexFunc(servers, func(s *lab.Member) bool { return s.Store.IsLeader() })
-		leader, follower := servers[leads], servers[(leads+1)%len(servers)]
-		cluster.Net.SetDefault(memnet.Rule{}) // a snapshot takes no fake time, so only writes without latency can overlap with it
+		servers = append(servers, lab.LaunchAt(t, "WARN", harness.Loopback(t), "", args...))
+	}
+	harness.Await(t, "a leader", func() bool { return servers[0].Leader() != "" })
+	agents := map[string]*lab.Real{"client": lab.LaunchAt(t, "WARN", harness.Loopback(t), "", "-node=c", "-data-dir="+t.TempDir(), "-retry-join="+servers[0].Addr)}
+	for _, s := range servers {
+		if s.Leader() == s.Addr+":8300" {
+			agents["leader"] = s
+		} else {
+			agents["follower"] = s
+		}
+	}
+	harness.Await(t, "its servers", func() bool { return agents["client"].Leader() != "" })
 
-		want := map[string][32]byte{}
-		noise := rand.NewChaCha8([32]byte{1})
-		for _, size := range []int{1, harness.Size(0, 10), *backupSize} {
-			if size == 0 {
-				continue
+	want := map[string][32]byte{}
+	noise := rand.NewChaCha8([32]byte{1})
+	for _, size := range []int{1, harness.Size(0, 10), *backupSize} {
+		if size == 0 {
+			continue
+		}
+		for len(want)*backupValue < size*1_000_000 {
+			value := make([]byte, backupValue)
+			_, _ = noise.Read(value) // never fails
+			key := fmt.Sprintf("kept/%04d", len(want))
+			if _, err := agents["leader"].Client.KV().Put(&api.KVPair{Key: key, Value: value}, nil); err != nil {
+				t.Fatal(err)
 			}
-			for len(want)*backupValue < size*1_000_000 {
-				value := make([]byte, backupValue)
-				_, _ = noise.Read(value) // never fails
-				key := fmt.Sprintf("kept/%04d", len(want))
-				if _, err := leader.Client.KV().Put(&api.KVPair{Key: key, Value: value}, nil); err != nil {
-					t.Fatal(err)
-				}
-				want[key] = sha256.Sum256(value)
-			}
-			for _, n := range []*lab.Member{leader, follower, client} {
-				for _, query := range []string{"", "?stale"} {
-					t.Logf("saving %d MB at %s%s; the leader is %s", size, n.Key, query, leader.Key)
-					stop := writeInBackground(t, leader.Client)
+			want[key] = sha256.Sum256(value)
+		}
+		for name, n := range agents {
+			for _, query := range []string{"", "?stale"} {
+				t.Run(fmt.Sprintf("%d MB/%s%s", size, name, query), func(t *testing.T) {
+					stop := writeInBackground(t, agents["leader"].Client)
 					archive := save(t, n, query)
 					stop()
-					checkRestoredKeys(t, cluster, archive, want)
-				}
+					checkRestoredKeys(t, archive, want)
+				})
 			}
 		}
-	})
+	}
 }
 
-// Fake time passes only in the pause between two bursts of writes.
-const burstWrites, burstPause = 10, 50 * time.Millisecond
-
-// writeInBackground writes keys in bursts until stop is called.
+// writeInBackground writes keys in a loop until stop is called.
 func writeInBackground(t *testing.T, c *api.Client) (stop func()) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -86,9 +89,6 @@ func writeInBackground(t *testing.T, c *api.Client) (stop func()) {
 				t.Error(err)
 				return
 			}
-			if (i+1)%burstWrites == 0 {
-				time.Sleep(burstPause)
-			}
 		}
 	})
 	stop = sync.OnceFunc(func() { close(done); wg.Wait() })
@@ -97,12 +97,15 @@ func writeInBackground(t *testing.T, c *api.Client) (stop func()) {
 }
 
 // save downloads a snapshot over plain HTTP, verifies it and returns it.
-func save(t *testing.T, n *lab.Member, query string) []byte {
+func save(t *testing.T, n *lab.Real, query string) []byte {
 	t.Helper()
-	status, body := n.Send("", "GET /v1/snapshot"+query)
-	archive := []byte(body)
-	if status != http.StatusOK {
-		t.Fatalf("got status %d, %.200q; want 200", status, body)
+	r, err := http.Get("http://" + n.Addr + ":8500/v1/snapshot" + query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	archive, err := io.ReadAll(r.Body)
+	if err = errors.Join(err, r.Body.Close()); err != nil || r.StatusCode != http.StatusOK {
+		t.Fatalf("status %d after %d bytes: %v", r.StatusCode, len(archive), err)
 	}
 	if _, err := snapfile.Verify(bytes.NewReader(archive)); err != nil {
 		t.Fatalf("%d bytes: %v", len(archive), err)
@@ -112,11 +115,9 @@ func save(t *testing.T, n *lab.Member, query string) []byte {
 
 // checkRestoredKeys restores the archive in an empty server and checks the keys below
 // kept/ against the hashes in want.
-func checkRestoredKeys(t *testing.T, cluster *lab.Cluster, archive []byte, want map[string][32]byte) {
+func checkRestoredKeys(t *testing.T, archive []byte, want map[string][32]byte) {
 	t.Helper()
-	n := cluster.Launch(fmt.Sprint("empty", len(cluster.Nodes)), "", "-dev")
-	defer n.Stop()
-	n.AwaitReady()
+	n := lab.StartReal(t, harness.Loopback(t), "-dev", "-log-level=warn")
 	if err := n.Client.Snapshot().Restore(nil, bytes.NewReader(archive)); err != nil {
 		t.Fatal(err)
 	}
