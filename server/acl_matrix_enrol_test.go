@@ -7,7 +7,7 @@ import (
 )
 
 // enrolCalls go to a server that is not enrolled, which checks the rights before it says so. TestEnrolmentRefusesStrangers in
-// package daemon calls an enrolled server.
+// test/scenario/enrolment calls an enrolled server.
 func enrolCalls() map[string]call {
 	invite := func(role trust.Role, site string) call {
 		return plain(rpc.EnrolInvite, func(_ *matrix, s string) *rpc.InviteRequest {

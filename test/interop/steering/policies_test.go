@@ -63,7 +63,7 @@ func TestSticky(t *testing.T) {
 }
 
 // TestDrainWithoutThePrimary prints how long a drain takes to arrive, and when it ends at an agent without servers. The tests
-// of package daemon assert these times.
+// of test/scenario/answers assert these times.
 func TestDrainWithoutThePrimary(t *testing.T) {
 	const lasts = 10 * time.Second
 	sites := startSites(t, 3)
