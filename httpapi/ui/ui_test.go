@@ -97,8 +97,10 @@ func (w *world) check(of string) *catalog.Check {
 	of += w.news()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	const longerThanPage = 110 << 10
+	output := strings.Repeat(w.name, min(200, 1+longerThanPage/max(1, len(w.name))))
 	return &catalog.Check{
-		Node: of, CheckID: of, Name: of, Status: w.status, Output: strings.Repeat(w.name, 200), ServiceID: of, ServiceName: of, Notes: of, Type: of,
+		Node: of, CheckID: of, Name: of, Status: w.status, Output: output, ServiceID: of, ServiceName: of, Notes: of, Type: of,
 	}
 }
 
