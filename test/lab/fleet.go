@@ -39,6 +39,7 @@ func WithFleetAhead(t *testing.T, ahead time.Duration, do func(*Fleet)) {
 	})
 }
 
+// IdentityDir returns the directory of a machine's identity.
 func (f *Fleet) IdentityDir(key string) string { return f.Nodes[key].IdentityDir() }
 
 // Identity returns what a machine has on its disk.
@@ -116,10 +117,19 @@ func (f *Fleet) Insist(at, line, body string) (reply string) {
 	return reply
 }
 
+// retryPause slows Retry down, because its steps send requests or read identities from the disk.
+const retryPause = 200 * time.Millisecond
+
 // Retry is Eventually for a step without a deadline of its own.
 func (f *Fleet) Retry(what string, step Look) {
 	f.T.Helper()
-	f.Eventually(90*time.Second, what, step)
+	f.Eventually(90*time.Second, what, func() error {
+		err := step()
+		if err != nil {
+			time.Sleep(retryPause)
+		}
+		return err
+	})
 }
 
 // Resolve returns the addresses of a name. A stale answer is an error.
@@ -143,11 +153,13 @@ func (f *Fleet) WantAddress(at, name, machine string, want bool) {
 	})
 }
 
+// WantNode waits until an agent resolves the node name of a machine.
 func (f *Fleet) WantNode(at, machine, datacenter string) {
 	f.T.Helper()
 	f.WantAddress(at, machine+".node."+datacenter+".consul.", machine, true)
 }
 
+// WantWeb waits until an agent's answer for the service web contains a machine.
 func (f *Fleet) WantWeb(at, machine, datacenter string) {
 	f.T.Helper()
 	f.WantAddress(at, "web.service."+datacenter+".consul.", machine, true)
@@ -161,6 +173,7 @@ func (f *Fleet) WantRefusal(err error, text string) {
 	}
 }
 
+// WantDenied ends the test unless a request gets status 403 and a text.
 func (f *Fleet) WantDenied(at, token, line, body, text string) {
 	f.T.Helper()
 	_, err := f.Request(at, token, line, body)
@@ -169,10 +182,12 @@ func (f *Fleet) WantDenied(at, token, line, body, text string) {
 }
 
 const (
+	// CheckPassword is the secret in GuardedPrinter.
 	CheckPassword = "password-of-a-check"
 	// GuardedPrinter has a check whose definition is secret.
 	GuardedPrinter = `{"Node": "printer", "Address": "10.8.0.1", "Service": {"Service": "print"}, "Check": {"Name": "ready", "Status": "passing",
 		"ServiceID": "print", "Definition": {"Header": {"Authorization": ["` + CheckPassword + `"]}}}}`
+	// NamesRights are the fields of a token that may read all names.
 	NamesRights = `"TemplatedPolicies": [{"TemplateName": "builtin/dns"}]`
 )
 
