@@ -43,14 +43,7 @@ func confirmAt(f *lab.Fleet, at, change string) {
 
 func wantRootOf(f *lab.Fleet, source string, machines ...string) {
 	f.T.Helper()
-	for _, key := range machines {
-		f.Retry("the root at "+key, func() error {
-			if f.Identity(key).Ledger.RootID() != f.Identity(source).Ledger.RootID() {
-				return errors.New("it differs from that of " + source)
-			}
-			return nil
-		})
-	}
+	f.Retry("the root of "+source, sameRoot(f, source, machines...))
 }
 
 func heal(f *lab.Fleet, key string, others ...string) {
@@ -68,10 +61,11 @@ func TestLostSnapshotReachesSiteThatWasOff(t *testing.T) {
 				f.Enrol("ams1", trust.NewDatacenter, "ams")
 				f.WantWeb("ams1", "lon1", "lon")
 				snapshot, lostToken := oldAndLive(f), f.Root
+				lost := append(f.Identity("lon1").Secrets().All(), lostToken)
 				cutFrom(f, "ams1", "fra1", "lon1")
 				f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
 				replaceManagementToken(f)
-				time.Sleep(20 * time.Second)
+				f.Eventually(20*time.Second, "lon follows the new root", sameRoot(f, "fra1", "lon1"), hasRefused(f, "lon1", lost...))
 				rebuild(f, rebuilding{key: "thief", snapshot: snapshot, join: "ams1", force: true})
 				f.Retry("ams follows the thief", func() error {
 					if f.Identity("ams1").Ledger.Machine(f.Identity("thief").Self.ID()) == nil {
@@ -88,21 +82,23 @@ func TestLostSnapshotReachesSiteThatWasOff(t *testing.T) {
 				}
 				owners := f.Identity("fra1").Ledger
 				heal(f, "ams1", "fra1", "lon1")
-				time.Sleep(25 * time.Second)
-
-				for _, key := range []string{"fra1", "lon1"} {
-					if l := f.Identity(key).Ledger; l.RootID() != owners.RootID() || len(l.Servers) != 3 || len(l.Revoked()) > 0 {
-						f.T.Fatalf("%s believes the thief: it has %d roots, %d servers and %d revocations", key, len(l.Roots), len(l.Servers), len(l.Revoked()))
+				f.Consistently(25*time.Second, "the thief gains nothing", every(time.Second, func() error {
+					for _, key := range []string{"fra1", "lon1"} {
+						if l := f.Identity(key).Ledger; l.RootID() != owners.RootID() || len(l.Servers) != 3 || len(l.Revoked()) > 0 {
+							return fmt.Errorf("%s believes the thief: it has %d roots, %d servers and %d revocations",
+								key, len(l.Roots), len(l.Servers), len(l.Revoked()))
+						}
 					}
-				}
-				for _, key := range []string{"ams1", "thief"} {
-					if bytes.Equal(f.Identity(key).Ledger.RootKey, owners.RootKey) {
-						f.T.Errorf("%s has the key of the new root", key)
+					for _, key := range []string{"ams1", "thief"} {
+						if bytes.Equal(f.Identity(key).Ledger.RootKey, owners.RootKey) {
+							return fmt.Errorf("%s has the key of the new root", key)
+						}
 					}
-				}
-				if len(validAt(f, "lon1", []string{lostToken})) > 0 {
-					f.T.Error("lon accepts the deleted management token")
-				}
+					if len(validAt(f, "lon1", []string{lostToken})) > 0 {
+						return errors.New("lon accepts the deleted management token")
+					}
+					return nil
+				}))
 				wantKey(f, "lon1", "data?raw&dc=fra", "live")
 				wantCondition(f, "lon1", "a rebuild of fra with server thief", "consul revoke -site=ams")
 				wantCondition(f, "fra1", "refuses this machine, so it may follow a thief", "consul revoke -site=ams")
@@ -124,7 +120,13 @@ func TestChangesOfCutOffSitesAwaitConfirmation(t *testing.T) {
 		gone, err := f.Apply("10.9.9.9", "gone1", f.Invite("fra1", rpc.InviteRequest{Role: trust.NewBranch, Site: "gone"}))
 		harness.Must(f.T, err)
 		code := f.Invite("ams1", rpc.InviteRequest{Role: trust.Server})
-		time.Sleep(5 * time.Second)
+		f.Eventually(5*time.Second, "ams hears of the branch", func() error {
+			if f.Nodes["ams1"].Identity().Ledger.Machine(gone.Identity.Self.ID()) == nil {
+				return errors.New("it lacks the record of gone1")
+			}
+			return nil
+		})
+		f.Settle()
 		cutFrom(f, "ams1", "fra1")
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
 		f.Insist("ams1", "PUT /v1/enrolment/revoke", `{"Site": "gone"}`)
@@ -156,10 +158,11 @@ func TestTwoPrimariesReplaceTheRoot(t *testing.T) {
 	lab.WithFleet(t, func(f *lab.Fleet) {
 		f.Enrol("c", trust.Client, "fra")
 		f.Enrol("ams1", trust.NewDatacenter, "ams")
-		time.Sleep(15 * time.Second)
+		f.Eventually(15*time.Second, "ams replicates", federationIsHealthy(f, "ams1"))
+		f.Settle()
 		cutFrom(f, "ams1", "fra1")
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", "")
-		time.Sleep(time.Minute)
+		f.Eventually(time.Minute, "fra replaces its keys without ams", keysReplaced(f, "fra1", "c"))
 		f.Insist("ams1", "PUT /v1/operator/federation/promote", `{}`)
 		f.Insist("ams1", "PUT /v1/enrolment/replace-root", "")
 		f.Insist("ams1", "PUT /v1/enrolment/replace-root", "")
@@ -179,16 +182,19 @@ func TestServerThatWasOffMeetsThief(t *testing.T) {
 		harness.Must(f.T, f.Stop(f.Nodes["fra3"]))
 		lost := f.Identity("fra3")
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-		time.Sleep(30 * time.Second)
+		f.Eventually(30*time.Second, "the keys and secrets of fra3 end",
+			keysReplaced(f, "fra1", "fra2", "c"), hasRefused(f, "fra1", lost.Secrets().All()...))
 		thief := &trust.Machine{Name: "thief", Site: lost.Self.Site, Server: true, Key: "01"}
 		lost.Ledger = lost.Ledger.Merge(trust.Of(thief))
 		harness.Must(f.T, identity.Save(f.IdentityDir("fra3"), lost), f.Start(f.Nodes["fra3"]))
-		time.Sleep(time.Minute)
-		wantCondition(f, "fra1", "the enrolment of server thief", "consul revoke fra3")
-		for _, key := range []string{"fra1", "fra2", "fra3", "c"} {
-			if l := f.Identity(key).Ledger; l.Machine(thief.ID()) != nil && l.RootID() != lost.Ledger.RootID() {
-				f.T.Errorf("%s has both the new root and the thief's record", key)
+		f.Consistently(time.Minute, "the ledgers stay apart", every(time.Second, func() error {
+			for _, key := range f.Order {
+				if l := f.Identity(key).Ledger; l.Machine(thief.ID()) != nil && l.RootID() != lost.Ledger.RootID() {
+					return fmt.Errorf("%s has both the new root and the thief's record", key)
+				}
 			}
-		}
+			return nil
+		}))
+		wantCondition(f, "fra1", "the enrolment of server thief", "consul revoke fra3")
 	})
 }

@@ -21,29 +21,26 @@ import (
 	"consul.internal/test/memnet"
 )
 
-// wanIsWhole returns an error unless all running servers list each other as alive.
-func wanIsWhole(f *lab.Fleet) error {
-	for _, at := range f.Running(true) {
-		for _, other := range f.Running(true) {
-			name := other.Pools.WAN().Local().Name
-			if m, _ := at.Pools.WAN().Member(name); m.Status != gossip.StatusAlive {
-				return fmt.Errorf("the status of %s at %s is %s", name, at.Key, m.Status)
+// wanIsWhole holds if all running servers list each other as alive.
+func wanIsWhole(f *lab.Fleet) lab.Look {
+	return func() error {
+		for _, at := range f.Running(true) {
+			for _, other := range f.Running(true) {
+				name := other.Pools.WAN().Local().Name
+				if m, _ := at.Pools.WAN().Member(name); m.Status != gossip.StatusAlive {
+					return fmt.Errorf("the status of %s at %s is %s", name, at.Key, m.Status)
+				}
 			}
 		}
+		return nil
 	}
-	return nil
 }
 
 // wantWholeWAN waits until wanIsWhole, and checks that this lasts longer than any suspicion.
 func wantWholeWAN(f *lab.Fleet, when string) {
 	f.T.Helper()
-	f.Retry(when, func() error { return wanIsWhole(f) })
-	for range 70 {
-		time.Sleep(time.Second)
-		if err := wanIsWhole(f); err != nil {
-			f.T.Fatalf("%s, a member failed again: %v", when, err)
-		}
-	}
+	f.Retry(when, wanIsWhole(f))
+	f.Consistently(70*time.Second, when, every(time.Second, wanIsWhole(f)))
 }
 
 // withGossipingBranches has the hub fra with two servers, the datacenter ams, and the branches kiosk and shop. shop has two servers.
@@ -57,7 +54,7 @@ func withGossipingBranches(t *testing.T, do func(*lab.Fleet)) {
 		e, err := f.Apply(n.IP, n.Key, code)
 		harness.Must(f.T, err)
 		f.Install(n, e)
-		f.Retry("after the enrolment", func() error { return wanIsWhole(f) })
+		f.Retry("after the enrolment", wanIsWhole(f))
 		do(f)
 	})
 }
@@ -69,14 +66,16 @@ func cutOffShop(f *lab.Fleet) {
 	}
 }
 
-func wantWANStatus(f *lab.Fleet, at, name string, want gossip.Status) {
-	f.T.Helper()
-	f.Retry(name+" at "+at, func() error {
-		if m, _ := f.Nodes[at].Pools.WAN().Member(name); m.Status != want {
-			return fmt.Errorf("its status is %s, want %s", m.Status, want)
+// wanStatusIs holds if a member of the WAN pool has a status at each of the servers.
+func wanStatusIs(f *lab.Fleet, name string, want gossip.Status, servers ...string) lab.Look {
+	return func() error {
+		for _, at := range servers {
+			if m, _ := f.Nodes[at].Pools.WAN().Member(name); m.Status != want {
+				return fmt.Errorf("the status of %s at %s is %s, want %s", name, at, m.Status, want)
+			}
 		}
 		return nil
-	})
+	}
 }
 
 func TestBranchGossip(t *testing.T) {
@@ -85,8 +84,8 @@ func TestBranchGossip(t *testing.T) {
 			cutOffShop(f)
 			time.Sleep(cut)
 			f.Net.HealAll()
-			time.Sleep(20 * time.Second)
-			harness.Must(f.T, wanIsWhole(f))
+			time.Sleep(20 * time.Second) // until this deadline, a suspicion from the cut may still mark a member as failed
+			f.Now("20 s after a cut", wanIsWhole(f))
 			wantWholeWAN(f, fmt.Sprint("after a cut of ", cut))
 		}
 		for _, key := range []string{"shop1", "fra1", "kiosk1", "ams1"} {
@@ -111,7 +110,7 @@ func TestBranchGossip(t *testing.T) {
 			f.T.Error("no answer of the branch to a probe has reached ams1")
 		}
 		harness.Must(f.T, f.Leave(f.Nodes["shop2"]))
-		wantWANStatus(f, "kiosk1", "shop2.shop", gossip.StatusLeft)
+		f.Retry("another branch hears the leave", wanStatusIs(f, "shop2.shop", gossip.StatusLeft, "kiosk1"))
 	})
 }
 
@@ -119,14 +118,16 @@ func TestBranchGossip(t *testing.T) {
 // other servers do not repeat their list for a join.
 func TestBranchGossipAfterRemoval(t *testing.T) {
 	withGossipingBranches(t, func(f *lab.Fleet) {
+		var failed []lab.Look
 		for _, key := range []string{"kiosk1", "shop1", "shop2", "ams1"} {
+			failed = append(failed, wanStatusIs(f, key+"."+f.Nodes[key].Datacenter(), gossip.StatusFailed, "fra1", "fra2"))
 			harness.Must(f.T, f.Stop(f.Nodes[key]))
 		}
-		time.Sleep(2 * time.Minute)
+		f.Eventually(2*time.Minute, "the hub misses the others", failed...)
 		harness.Must(f.T, f.Nodes["fra1"].Pools.WAN().RemoveDatacenter("ams"))
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the outage outlasts the broadcasts of the removal
 		harness.Must(f.T, f.Start(f.Nodes["shop1"]))
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the gap between the two returns
 		harness.Must(f.T, f.Start(f.Nodes["kiosk1"]))
 		f.Retry("the branch forgets ams", func() error {
 			if all := f.Nodes["kiosk1"].Pools.WAN().DatacenterNames(); slices.Contains(all, "ams") {
@@ -157,7 +158,15 @@ func openPath(f *lab.Fleet, from, over, to string, kind byte) net.Conn {
 
 func TestBranchGossipIsForged(t *testing.T) {
 	withGossipingBranches(t, func(f *lab.Fleet) {
-		time.Sleep(10 * time.Second) // until all links are up
+		f.Eventually(10*time.Second, "all links are up", func() error {
+			for key, want := range map[string]int{"fra1": 3, "fra2": 3, "shop1": 2} {
+				if got := len(f.Nodes[key].Paths.Links().All()); got < want {
+					return fmt.Errorf("%s has %d links, want %d", key, got, want)
+				}
+			}
+			return nil
+		})
+		f.Settle()
 		for _, c := range []struct {
 			from, over, to string
 			kind           byte
@@ -192,25 +201,22 @@ func TestBranchGossipIsForged(t *testing.T) {
 			forge(dead, fields{"Node": "ams1.ams", "From": "shop1.shop", "Incarnation": incarnation})
 		}
 		forge(leave, fields{"Node": "fra2.fra", "LTime": 1 << 30, "Prune": true})
-		time.Sleep(time.Second)
-		harness.Must(f.T, wanIsWhole(f))
+		f.Consistently(time.Second, "after forged messages", wanIsWhole(f))
 		if sent := f.Net.Counters(f.Nodes["fra1"].IP, "10.9.9.9"); sent != (memnet.Counters{}) {
 			f.T.Errorf("the hub has sent %+v to a stranger", sent)
 		}
 
 		harness.Must(f.T, f.Stop(f.Nodes["ams1"]), f.Stop(f.Nodes["shop2"]))
-		wantWANStatus(f, "fra2", "ams1.ams", gossip.StatusFailed)
-		wantWANStatus(f, "fra2", "shop2.shop", gossip.StatusFailed)
+		others := []string{"fra1", "fra2", "kiosk1"}
+		amsFailed := wanStatusIs(f, "ams1.ams", gossip.StatusFailed, others...)
+		f.Retry("the stopped servers fail", lab.All(amsFailed, wanStatusIs(f, "shop2.shop", gossip.StatusFailed, "fra2")))
 		forge(event, fields{"Name": "consul:datacenters", "LTime": 400, "Payload": `{"ams": {"Gone": true, "At": 1}}`})
 		forge(leave, fields{"Node": "ams1.ams", "LTime": 1 << 30})
 		forge(leave, fields{"Node": "shop2.shop", "LTime": 1 << 30})
 		harness.Must(f.T, f.Nodes["shop1"].Pools.WAN().ForceLeave("ams1.ams", false))
 		_, err := f.Nodes["shop1"].Pools.WAN().Join(f.T.Context(), []string{f.Nodes["fra2"].Pools.WAN().Advertised().String()})
 		harness.Must(f.T, err)
-		time.Sleep(10 * time.Second)
-		for _, at := range []string{"fra1", "fra2", "kiosk1"} {
-			wantWANStatus(f, at, "shop2.shop", gossip.StatusLeft)
-			wantWANStatus(f, at, "ams1.ams", gossip.StatusFailed)
-		}
+		f.Consistently(10*time.Second, "the branch cannot remove ams", amsFailed)
+		f.Retry("the branch removes its own server", lab.All(amsFailed, wanStatusIs(f, "shop2.shop", gossip.StatusLeft, others...)))
 	})
 }

@@ -28,7 +28,8 @@ func readsOfPrinter() []string {
 }
 
 func failoverQuery(name, service, datacenter, token string) string {
-	return fmt.Sprintf(`{"Name": %q, "Token": %q, "Service": {"Service": %q, "Failover": {"Datacenters": [%q]}}}`, name, token, service, datacenter)
+	return fmt.Sprintf(`{"Name": %q, "Token": %q, "Service": {"Service": %q, "Failover": {"Datacenters": [%q]}}}`,
+		name, token, service, datacenter)
 }
 
 func TestMachineBorrowsDNSToken(t *testing.T) {
@@ -56,18 +57,23 @@ func TestMachineBorrowsDNSToken(t *testing.T) {
 	})
 }
 
-// wantNoFaults checks what doctor and "federation status" read at a machine, and that the machine logs no further warnings.
-func wantNoFaults(f *lab.Fleet, key string) {
-	f.T.Helper()
+// federationIsHealthy holds if "federation status" reports nothing at a machine.
+func federationIsHealthy(f *lab.Fleet, key string) lab.Look {
 	token := f.Identity(key).Secrets().ReadOnly
-	f.Retry("no faults at "+key, func() error {
+	return func() error {
 		status, err := rpc.Call(f.T.Context(), f.Nodes[key].Caller, rpc.FederationOverview,
 			&rpc.FederationOverviewRequest{Target: rpc.Target{Token: token}})
 		if err == nil && len(status.Problems)+len(status.Notes) > 0 {
 			return fmt.Errorf("%+v", status)
 		}
 		return err
-	})
+	}
+}
+
+// wantNoFaults checks what doctor and "federation status" read at a machine, and that the machine logs no further warnings.
+func wantNoFaults(f *lab.Fleet, key string) {
+	f.T.Helper()
+	f.Retry("no faults at "+key, federationIsHealthy(f, key))
 	review, err := f.Nodes[key].Guard.Review(f.T.Context())
 	harness.Must(f.T, err)
 	for _, use := range review.Duties {
@@ -76,12 +82,14 @@ func wantNoFaults(f *lab.Fleet, key string) {
 		}
 	}
 	f.Nodes[key].Logs.TakeAll()
-	time.Sleep(70 * time.Second)
-	for _, entry := range f.Nodes[key].Logs.All() {
-		if entry.Level >= zap.WarnLevel {
-			f.T.Errorf("%s logs %q: %v", key, entry.Message, entry.ContextMap())
+	f.Consistently(70*time.Second, "no warnings", func() error {
+		for _, entry := range f.Nodes[key].Logs.TakeAll() {
+			if entry.Level >= zap.WarnLevel {
+				return fmt.Errorf("%s logs %q: %v", key, entry.Message, entry.ContextMap())
+			}
 		}
-	}
+		return nil
+	})
 }
 
 func TestBranchResolvesAndIsManaged(t *testing.T) {
@@ -120,7 +128,14 @@ func TestBranchResolvesAndIsManaged(t *testing.T) {
 		f.WantDenied("fra1", reader.SecretID, "GET /v1/catalog/nodes?dc=shop", "", "ACL not found")
 
 		local := f.CreateToken("shop", `"Local": true, `+lab.NamesRights)
-		time.Sleep(time.Second) // until both servers have the token
+		f.Eventually(time.Second, "both servers have the token", func() error {
+			for _, key := range []string{"shop1", "shop2"} {
+				if f.Nodes[key].Store.State().ACLs(nil).Token(local.AccessorID) == nil {
+					return fmt.Errorf("%s lacks it", key)
+				}
+			}
+			return nil
+		})
 		for _, stranger := range []string{"", local.SecretID} {
 			f.WantDenied("shop-c", stranger, "GET /v1/catalog/nodes?dc=fra", "", "may read all services and nodes")
 			f.WantDenied("shop-c", stranger, "GET /v1/acl/policies?dc=fra", "", "shop is a branch")
@@ -136,7 +151,7 @@ func TestBranchResolvesAndIsManaged(t *testing.T) {
 		}
 
 		f.Net.Cut(f.Nodes["shop2"].IP, f.Nodes["fra1"].IP)
-		time.Sleep(15 * time.Second)
+		time.Sleep(15 * time.Second) // the cut outlasts the timeout of the link
 		f.WantNode("shop2", "fra1", "fra")
 		f.Insist("fra1", "PUT /v1/enrolment/revoke?dc=shop", `{"Node": "shop-c"}`)
 		f.WantAddress("kiosk1", "web.service.shop.consul.", "shop-c", false)
@@ -156,7 +171,7 @@ func TestBranchRestartsWhileCutOff(t *testing.T) {
 		_, err := f.Request("shop-c", own.Agent, "PUT /v1/agent/service/register", `{"Name": "web", "ID": "while-cut-off"}`)
 		harness.Must(f.T, err)
 		wantText(f, "shop-c", own.ReadOnly, "GET /v1/catalog/service/web", "while-cut-off")
-		time.Sleep(time.Minute)
+		f.Consistently(time.Minute, "during the cut", every(time.Second, remembers(f, "shop-c", "fra1.node.fra.consul.", "fra1")))
 		_, stale := f.Resolve("shop-c", "fra1.node.fra.consul.")
 		f.WantRefusal(stale, f.Nodes["fra1"].IP)
 		f.Net.HealAll()
@@ -312,25 +327,29 @@ func TestStolenBranchChangesNothing(t *testing.T) {
 		for promoted, caller := range map[string]rpc.Caller{"ams": conn, "shop": f.Nodes["ams1"].Caller} {
 			p := promotion.Promotion{Generation: 1, Datacenter: promoted, Replaces: []string{"fra"}, Accessor: accessor}
 			p.Proof = p.Sign(f.Root)
-			out, err := rpc.Call(ctx, caller, rpc.PromotionExchange, &rpc.ExchangeRequest{Target: rpc.Target{Datacenter: "fra"}, History: promotion.History{p}})
+			out, err := rpc.Call(ctx, caller, rpc.PromotionExchange,
+				&rpc.ExchangeRequest{Target: rpc.Target{Datacenter: "fra"}, History: promotion.History{p}})
 			if err != nil || out.Primary != "fra" {
 				f.T.Fatalf("the promotion of %s gives %+v and %v", promoted, out, err)
 			}
 		}
 
 		f.Insist("ams1", "PUT /v1/enrolment/revoke", `{"Site": "shop"}`)
-		time.Sleep(time.Minute)
-		if conn.Ping(ctx) == nil {
-			f.T.Error("the link of the revoked branch is still open")
-		}
-		_, err = linkAs(f, certificate, "shop")
-		f.WantRefusal(err, "revoked")
-		for _, key := range []string{"fra1", "ams1"} {
-			for _, m := range f.Nodes[key].Pools.WAN().Members() {
-				if m.Name == "shop1.shop" && m.Status == gossip.StatusAlive {
-					f.T.Errorf("%s still hears the gossip of the revoked branch", key)
+		revoked := time.Now()
+		lockedOut := func() error {
+			for _, key := range []string{"fra1", "ams1"} {
+				if m, _ := f.Nodes[key].Pools.WAN().Member("shop1.shop"); m.Status == gossip.StatusAlive {
+					return fmt.Errorf("%s still hears its gossip", key)
 				}
 			}
+			if conn.Ping(ctx) == nil {
+				return errors.New("its link is still open")
+			}
+			return nil
 		}
+		f.Eventually(time.Minute, "the revoked branch is locked out", lockedOut)
+		f.Consistently(time.Minute-time.Since(revoked), "the revoked branch stays locked out", every(time.Second, lockedOut))
+		_, err = linkAs(f, certificate, "shop")
+		f.WantRefusal(err, "revoked")
 	})
 }

@@ -12,10 +12,10 @@ func TestListingsAreCurrent(t *testing.T) {
 	withStatusFleet(t, func(f *lab.Fleet) {
 		narrow := createPolicyToken(f, `service "shop" { policy = "read" } node_prefix "" { policy = "read" }`)
 		want := func(token, list, text string, listed bool) {
-			t.Helper()
+			f.T.Helper()
 			for range 2 {
 				if body, _ := f.Request("fra1", token, "GET /v1/catalog/"+list, ""); strings.Contains(body, text) != listed {
-					t.Errorf("the list of %s is %s; want it to contain %s: %t", list, body, text, listed)
+					f.T.Errorf("the list of %s is %s; want it to contain %s: %t", list, body, text, listed)
 				}
 			}
 		}

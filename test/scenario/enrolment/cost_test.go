@@ -32,7 +32,7 @@ func enrolmentAllocations(t *testing.T, machines int) (allocations int) {
 		f.Install(f.Add(lab.Spec{Key: "fra1"}), &identity.EnrolResult{Identity: id, Primary: "fra"})
 		code := f.Invite("fra1", rpc.InviteRequest{Role: trust.Client, Uses: enrolments})
 		ip, path := f.Add(lab.Spec{Key: "new"}).IP, filepath.Join(f.IdentityDir("fra1"), identity.File)
-		time.Sleep(10 * time.Second)
+		f.Settle()
 
 		saved, err := os.ReadFile(path)
 		harness.Must(t, err)
@@ -41,7 +41,7 @@ func enrolmentAllocations(t *testing.T, machines int) (allocations int) {
 		for i := range enrolments {
 			_, err := f.Apply(ip, fmt.Sprint("new", i), code)
 			harness.Must(t, err)
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // at this pace, the leader makes a pass for each enrolment
 		}
 		runtime.ReadMemStats(&after)
 		allocations = int(after.Mallocs-before.Mallocs) / enrolments

@@ -1,6 +1,7 @@
 package enrolment_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -42,19 +43,23 @@ func TestFailedSavesAreRepeated(t *testing.T) {
 		f.Install(n, e)
 		f.WantWeb("c", "c", "fra")
 		unblockIdentity := blockWrites(f, filepath.Join(f.IdentityDir("c"), identity.File))
+		former := n.Identity().Secrets().All()
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-		time.Sleep(30 * time.Second) // until the gossip key has been replaced too
+		f.Eventually(30*time.Second, "the keys and secrets change", keysReplaced(f, "fra1", "c"), hasRefused(f, "fra1", former...))
+		f.Settle()
 		unblock()
 		unblockIdentity()
-		time.Sleep(2 * durable.RetryPause)
 
-		if id := f.Identity("c"); id.Ledger.RootID() != f.Identity("fra1").Ledger.RootID() || id.Fetched == (trust.Tokens{}) {
-			f.T.Error("the saved identity lacks the new root or the new secrets")
-		}
-		for _, path := range files {
-			if _, err := os.Stat(path); err != nil {
-				f.T.Errorf("the write was not repeated: %v", err)
+		f.Eventually(2*durable.RetryPause, "the writes are repeated", sameRoot(f, "fra1", "c"), func() error {
+			if f.Identity("c").Fetched == (trust.Tokens{}) {
+				return errors.New("the saved identity lacks the new secrets")
 			}
-		}
+			for _, path := range files {
+				if _, err := os.Stat(path); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
 	})
 }

@@ -86,7 +86,7 @@ func TestEnrolWithBadInvitations(t *testing.T) {
 			f.T.Fatalf("exactly one of two machines must enrol: %v", errs)
 		}
 		f.Insist("fra1", "PUT /v1/enrolment/cancel/"+cancelled.ID(), "")
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // the TTL of brief
 		f.Insist("fra1", "PUT /v1/snapshot", before)
 		refused("a", contested, "has been used")
 		refused("a", cancelled, "was cancelled")
@@ -130,7 +130,8 @@ func wantLockedOut(f *lab.Fleet, key, server string, stolen *trust.Identity) {
 		_, err := f.Request(server, token, "GET /v1/catalog/nodes", "")
 		f.WantRefusal(err, "ACL not found")
 	}
-	_, err := rpc.Call(f.T.Context(), f.Nodes[key].Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Token: f.Root}}})
+	_, err := rpc.Call(f.T.Context(), f.Nodes[key].Caller, rpc.CatalogNodes,
+		&rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Token: f.Root}}})
 	if err == nil {
 		f.T.Fatalf("%s can still call the servers", key)
 	}
@@ -203,7 +204,7 @@ func TestEnrolledServerLosesItsData(t *testing.T) {
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra3", trust.Server, "fra")
 		f.Insist("fra1", "PUT /v1/kv/a", "")
-		time.Sleep(30 * time.Second) // until all are voters
+		awaitVoters(f, 30*time.Second)
 		first := f.Nodes["fra1"]
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), f.Start(first))
 		f.Insist("fra1", "GET /v1/kv/a?stale", "")

@@ -18,7 +18,7 @@ func enrolWatcher(f *lab.Fleet) {
 	f.Enrol("c", trust.Client, "fra")
 	f.Enrol("fra2", trust.Server, "fra")
 	f.Enrol("fra3", trust.Server, "fra")
-	time.Sleep(30 * time.Second) // until all are voters
+	awaitVoters(f, 30*time.Second)
 }
 
 // wantNewKey waits until the client agent c has only the present gossip key of fra2, which must differ from former.
@@ -70,10 +70,8 @@ func TestNewKeyWaitsForLiveMember(t *testing.T) {
 	lab.WithFleet(t, func(f *lab.Fleet) {
 		former := enrolCutOff(f)
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", "{}")
-		time.Sleep(25 * time.Second) // in fake time: longer than a rotation that does not wait, and shorter than the wait
-		if addrs, err := f.Resolve("fra1", "web.service.consul."); !slices.Contains(addrs, f.Nodes["c"].IP) {
-			f.T.Fatalf("the live client agent is not among %v: %v", addrs, err)
-		}
+		const period = 25 * time.Second // longer than a rotation that does not wait, and shorter than the wait
+		f.Consistently(period, "the client agent stays alive", resolves(f, "fra1", "web.service.consul.", "c"))
 		f.Retry("the end of the wait", func() error {
 			if slices.Contains(f.Identity("fra1").Ledger.LAN.Keys, former) {
 				return errors.New("the server has the former key")
@@ -129,7 +127,7 @@ func TestServerEnrolsWhilePrimaryIsDown(t *testing.T) {
 		f.WantWeb("ams2", "ber1", "ber")
 		harness.Must(f.T, f.Start(f.Nodes["fra1"]))
 		f.Insist("fra1", "PUT /v1/acl/token/"+f.Identity("ams1").Self.Accessors.DNS, "{}") // the borrowed token loses its rights
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute)                                                            // until no cache has the former rights
 		f.WantWeb("ams2", "ber1", "ber")
 	})
 }
@@ -139,7 +137,8 @@ func TestBranchEnrolsWhileFormerPrimaryIsDown(t *testing.T) {
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra3", trust.Server, "fra")
 		f.Enrol("ams1", trust.NewDatacenter, "ams")
-		time.Sleep(15 * time.Second)
+		f.Eventually(15*time.Second, "ams replicates", federationIsHealthy(f, "ams1"))
+		f.Settle()
 		servers := []string{"fra1", "fra2", "fra3"}
 		for _, key := range servers {
 			harness.Must(f.T, f.Stop(f.Nodes[key]))
@@ -158,7 +157,8 @@ func TestBranchMovesToAnotherHub(t *testing.T) {
 	lab.WithFleet(t, func(f *lab.Fleet) {
 		f.Enrol("ams1", trust.NewDatacenter, "ams")
 		f.Enrol("shop1", trust.NewBranch, "shop")
-		time.Sleep(15 * time.Second)
+		f.Eventually(15*time.Second, "ams replicates", federationIsHealthy(f, "ams1"))
+		f.Settle()
 		harness.Must(f.T, f.Stop(f.Nodes["fra1"]))
 		f.Insist("ams1", "PUT /v1/operator/federation/promote", `{}`)
 		if reply := f.Insist("ams1", "PUT /v1/enrolment/revoke", `{"Site": "fra"}`); !strings.Contains(reply, "whose hub") {
@@ -180,11 +180,6 @@ func TestLeaderGetsNewsThatOnlyFollowersHear(t *testing.T) {
 		f.Enrol("ams3", trust.Server, "ams")
 		f.Net.Cut(f.Nodes["fra1"].IP, f.Nodes["ams1"].IP)
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", "")
-		f.Retry("the new root at the leader", func() error {
-			if f.Identity("ams1").Ledger.RootID() != f.Identity("fra1").Ledger.RootID() {
-				return errors.New("it has the former one")
-			}
-			return nil
-		})
+		wantRootOf(f, "fra1", "ams1")
 	})
 }

@@ -2,8 +2,7 @@ package enrolment_test
 
 import (
 	"encoding/json"
-	"fmt"
-	"strings"
+	"errors"
 	"testing"
 	"time"
 
@@ -22,8 +21,9 @@ func cutFrom(f *lab.Fleet, key string, others ...string) {
 // replaceTokensAt replaces the secrets of all machines, waits until the former ones have ended, and returns those of a machine.
 func replaceTokensAt(f *lab.Fleet, server, machine string) trust.Tokens {
 	f.T.Helper()
+	former := f.Identity(machine).Secrets().All()
 	f.Insist(server, "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-	time.Sleep(15 * time.Second)
+	f.Eventually(15*time.Second, "the former secrets end", hasRefused(f, server, former...))
 	return f.Identity(machine).Self.Accessors.Map(func(accessor string) string {
 		var token struct{ SecretID string }
 		harness.Must(f.T, json.Unmarshal([]byte(f.Insist(server, "GET /v1/acl/token/"+accessor, "")), &token))
@@ -41,15 +41,8 @@ func TestClientMeetsServerWithOldSecrets(t *testing.T) {
 		cutFrom(f, "fra1", "fra2", "fra3")
 		want := replaceTokensAt(f, "fra2", "c")
 		restart(f, "c", func(id *trust.Identity) { id.TakeSecrets(want) })
-		for range 40 {
-			time.Sleep(250 * time.Millisecond)
-			if got := f.Identity("c").Secrets(); got != want {
-				f.T.Fatalf("the agent has the secrets %v, want %v", got, want)
-			}
-			if _, err := f.Resolve("c", "web.service.fra.consul."); err != nil && !strings.Contains(err.Error(), f.Nodes["c"].IP) {
-				f.T.Fatalf("want the last known answer: %v", err)
-			}
-		}
+		f.Consistently(10*time.Second, "the agent keeps its secrets and its answer",
+			every(200*time.Millisecond, hasSecrets(f, "c", want), remembers(f, "c", "web.service.fra.consul.", "c")))
 	})
 }
 
@@ -60,12 +53,7 @@ func TestClientGetsNewSecretsWithoutLeader(t *testing.T) {
 		harness.Must(f.T, f.Stop(f.Nodes["c"]))
 		want := replaceTokensAt(f, "fra2", "c")
 		harness.Must(f.T, f.Kill(f.Nodes["fra2"]), f.Kill(f.Nodes["fra3"]), f.Start(f.Nodes["c"]))
-		f.Retry("new secrets", func() error {
-			if got := f.Identity("c").Secrets(); got != want {
-				return fmt.Errorf("the agent has %v, want %v", got, want)
-			}
-			return nil
-		})
+		f.Retry("new secrets", hasSecrets(f, "c", want))
 	})
 }
 
@@ -76,14 +64,16 @@ func TestClientWatchesServerThatMissesNewSecrets(t *testing.T) {
 		enrolWatcher(f)
 		f.WantWeb("c", "c", "fra")
 		cutFrom(f, "fra1", "fra2", "fra3")
-		time.Sleep(5 * time.Second) // for an election
+		f.Eventually(5*time.Second, "an election", func() error {
+			if !f.Nodes["fra2"].Store.IsLeader() && !f.Nodes["fra3"].Store.IsLeader() {
+				return errors.New("neither fra2 nor fra3 leads")
+			}
+			return nil
+		})
 		want := replaceTokensAt(f, "fra2", "c")
 		f.Retry("new secrets", func() error {
 			_, _ = f.Resolve("c", "web.service.fra.consul.") // a refused query makes the agent try another server
-			if got := f.Identity("c").Secrets(); got != want {
-				return fmt.Errorf("the agent has %v, want %v", got, want)
-			}
-			return nil
+			return hasSecrets(f, "c", want)()
 		})
 		f.WantWeb("c", "c", "fra")
 	})

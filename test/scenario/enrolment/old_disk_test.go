@@ -24,7 +24,7 @@ func TestFirstServerPutBack(t *testing.T) {
 		first, putBack := f.Nodes["fra1"], takeImage(f, "fra1")
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra3", trust.Server, "fra")
-		time.Sleep(15 * time.Second) // until both vote
+		awaitVoters(f, 15*time.Second)
 		register := func(node, address string) {
 			f.Insist("fra1", "PUT /v1/catalog/register", fmt.Sprintf(`{"Node": %q, "Address": %q, "Service": {"Service": "db"}}`, node, address))
 		}
@@ -79,12 +79,12 @@ func TestImageFromBeforeFirstStart(t *testing.T) {
 		first, founder := f.Nodes["fra1"], f.Identity("fra1")
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra3", trust.Server, "fra")
-		time.Sleep(15 * time.Second) // until both vote
+		awaitVoters(f, 15*time.Second)
 		f.Insist("fra2", "PUT /v1/kv/precious", "yes")
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), os.RemoveAll(f.IdentityDir("fra1")))
 		harness.Must(f.T, identity.Save(f.IdentityDir("fra1"), founder), f.Start(first))
 		wantText(f, "fra2", f.Root, "GET /v1/agent/status", "servers of another cluster are in the pool: fra1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // how long the second cluster runs beside the first
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), f.Start(first))
 		f.Insist("fra1", "GET /v1/kv/precious?stale", "")
 	})
@@ -96,12 +96,12 @@ func TestRootReplacedOnOldImage(t *testing.T) {
 		putBack := takeImage(f, "fra1")
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra3", trust.Server, "fra")
-		time.Sleep(15 * time.Second) // until both vote
+		awaitVoters(f, 15*time.Second)
 		f.Insist("fra2", "PUT /v1/kv/precious", "yes")
 		harness.Must(f.T, f.Kill(f.Nodes["fra2"]), f.Kill(f.Nodes["fra3"]))
 		putBack()
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", "{}")
-		time.Sleep(time.Minute) // the gossip key changes
+		f.Eventually(time.Minute, "the gossip keys change", keysReplaced(f, "fra1"))
 		harness.Must(f.T, f.Start(f.Nodes["fra2"]), f.Start(f.Nodes["fra3"]))
 		wantText(f, "fra2", f.Root, "GET /v1/agent/status", "server fra1 refuses this server")
 

@@ -38,7 +38,7 @@ func TestEnrolledSiteIsShutDown(t *testing.T) {
 	withThreeVoters(t, func(f *lab.Fleet) {
 		for _, key := range []string{"fra3", "fra2", "fra1"} {
 			harness.Must(f.T, f.Stop(f.Nodes[key]))
-			time.Sleep(15 * time.Second)
+			time.Sleep(15 * time.Second) // the pace of the shutdown, at which a leader could remove each server
 		}
 		harness.Must(f.T, f.Start(f.Nodes["fra2"]), f.Start(f.Nodes["fra3"]))
 		f.Insist("fra3", "PUT /v1/kv/a", "")
@@ -76,7 +76,7 @@ func TestNoCommandEndsQuorum(t *testing.T) {
 	}
 	forceLeave := func(f *lab.Fleet, stays, goes string) {
 		f.Net.CutPort(f.Nodes[stays].IP, f.Nodes[goes].IP, 8301) // so that it cannot refute the command
-		time.Sleep(30 * time.Second)
+		time.Sleep(30 * time.Second)                             // the cut outlasts each suspicion
 		once(f, stays, "PUT /v1/agent/force-leave/"+goes+"?prune", "")
 		time.Sleep(10 * time.Second) // the leader probes the server first
 	}
@@ -95,7 +95,7 @@ func TestNoCommandEndsQuorum(t *testing.T) {
 			withThreeVoters(t, func(f *lab.Fleet) {
 				harness.Must(f.T, f.Stop(f.Nodes["fra3"]))
 				c.command(f, c.stays, c.goes)
-				time.Sleep(3 * time.Second)
+				time.Sleep(3 * time.Second) // a leader that has lost its quorum steps down in this time
 				once(f, c.stays, "PUT /v1/kv/a", "")
 				f.Net.HealAll()
 				harness.Must(f.T, f.Start(f.Nodes["fra3"]))

@@ -54,13 +54,17 @@ func saveSnapshot(f *lab.Fleet, at string) string { return f.Insist(at, "GET /v1
 // wantKey waits until an agent reads a value from the KV store. The path may have a query.
 func wantKey(f *lab.Fleet, at, path, want string) {
 	f.T.Helper()
-	f.Retry(path+" at "+at, func() error {
+	f.Retry(path+" at "+at, readsKey(f, at, path, want))
+}
+
+func readsKey(f *lab.Fleet, at, path, want string) lab.Look {
+	return func() error {
 		got, err := f.Request(at, f.Root, "GET /v1/kv/"+path, "")
 		if err == nil && got != want {
 			err = fmt.Errorf("got %q, want %q", got, want)
 		}
 		return err
-	})
+	}
 }
 
 func wantRebuild(f *lab.Fleet, at string, want trust.RebuildState) {
@@ -99,7 +103,10 @@ func replaceGossipKey(f *lab.Fleet, machine string) (former string) {
 
 // TestRebuildFromOldSnapshot rebuilds a site at once after its loss, from a snapshot with an outdated gossip key.
 func TestRebuildFromOldSnapshot(t *testing.T) {
-	for _, where := range []string{"same address", "same address and name", "new address"} {
+	// Each absence outlasts the quick beacons. Only an agent that must find a new address depends on the beacons that follow.
+	for where, absence := range map[string]time.Duration{
+		"same address": 90 * time.Second, "same address and name": 90 * time.Second, "new address": 10 * time.Minute,
+	} {
 		t.Run(where, func(t *testing.T) {
 			lab.WithFleet(t, func(f *lab.Fleet) {
 				f.Enrol("on", trust.Client, "fra")
@@ -117,7 +124,7 @@ func TestRebuildFromOldSnapshot(t *testing.T) {
 				}
 				rebuild(f, r)
 				wantKey(f, "on", "data?raw", "old")
-				time.Sleep(10 * time.Minute)
+				time.Sleep(absence)
 				harness.Must(f.T, f.Start(f.Nodes["off"]), f.Stop(f.Nodes["on"]), f.Start(f.Nodes["on"]))
 				for _, client := range []string{"on", "off"} {
 					wantKey(f, client, "data?raw", "old")
@@ -139,12 +146,12 @@ func TestRebuildRevokesUnknownServers(t *testing.T) {
 		snapshot := oldAndLive(f)
 		f.Enrol("late1", trust.Server, "fra")
 		f.Enrol("late2", trust.Server, "fra")
-		time.Sleep(30 * time.Second) // until all are voters
+		awaitVoters(f, 30*time.Second)
 		harness.Must(f.T, f.Kill(f.Nodes["c"]), f.Kill(f.Nodes["fra1"]), f.Kill(f.Nodes["late1"]), f.Kill(f.Nodes["late2"]))
 		rebuild(f, rebuilding{key: "new", ip: f.Nodes["fra1"].IP, snapshot: snapshot, join: "ams1"})
 		wantKey(f, "ams1", "data?raw&dc=fra", "old")
 		harness.Must(f.T, f.Start(f.Nodes["late1"]), f.Start(f.Nodes["late2"]), f.Start(f.Nodes["c"]))
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // how long the former servers compete with the new one
 		wantKey(f, "c", "data?raw", "old")
 		wantKey(f, "ams1", "data?raw&dc=fra", "old")
 		for _, at := range []string{"new", "ams1"} {
@@ -204,7 +211,7 @@ func TestRehearsalBesideLiveSite(t *testing.T) {
 					f.Net.Heal(spare, n.IP)
 				}
 				harness.Must(f.T, f.Kill(f.Nodes["fra1"]))
-				time.Sleep(2 * time.Minute)
+				time.Sleep(2 * time.Minute) // the outage of the live server
 				harness.Must(f.T, f.Start(f.Nodes["fra1"]))
 				wantKey(f, "c", "data?raw", "live")
 				wantKey(f, "ams1", "data?raw&dc=fra", "live")
@@ -223,14 +230,14 @@ func TestRehearsalMeetsLostClient(t *testing.T) {
 		snapshot := oldAndLive(f)
 		harness.Must(f.T, f.Stop(f.Nodes["lost"]))
 		f.Enrol("fra2", trust.Server, "fra")
-		time.Sleep(30 * time.Second) // until it is a voter
+		awaitVoters(f, 30*time.Second)
 		f.Insist("fra2", "PUT /v1/enrolment/revoke", `{"Node": "fra1"}`)
 		harness.Must(f.T, f.Kill(f.Nodes["fra1"]))
-		time.Sleep(2 * time.Minute) // until the gossip key is another one
+		f.Eventually(2*time.Minute, "the gossip keys change", keysReplaced(f, "fra2", "c"))
 		f.Net.Cut(spare, f.Nodes["c"].IP)
 		harness.Must(f.T, f.Start(f.Nodes["lost"]))
 		rebuild(f, rebuilding{key: "spare", ip: spare, snapshot: snapshot})
-		time.Sleep(8 * time.Second)
+		time.Sleep(8 * time.Second) // shorter than the time in which a machine may object
 		f.Net.Heal(spare, f.Nodes["c"].IP)
 		wantRebuild(f, "spare", trust.Void)
 		wantKey(f, "c", "data?raw", "live")
@@ -246,7 +253,7 @@ func TestRebuildAfterTheft(t *testing.T) {
 		harness.Must(f.T, f.Stop(f.Nodes["c"]))
 		rebuild(f, rebuilding{key: "new", snapshot: snapshot, force: true})
 		f.Insist("new", "PUT /v1/enrolment/replace-root", "")
-		time.Sleep(time.Minute)
+		f.Eventually(time.Minute, "the gossip keys change", keysReplaced(f, "new"))
 		harness.Must(f.T, f.Start(f.Nodes["c"]))
 		wantKey(f, "c", "data?raw", "old")
 		f.WantWeb("new", "c", "fra")
@@ -271,8 +278,8 @@ func TestRehearsalOfBranch(t *testing.T) {
 		f.Net.Cut("10.7.0.1", f.Nodes["shop1"].IP)
 		rebuild(f, rebuilding{key: "spare", ip: "10.7.0.1", snapshot: snapshot, join: "fra1"})
 		wantRebuild(f, "spare", trust.Void)
-		time.Sleep(time.Minute)
 		wantKey(f, "fra1", "data?raw&dc=shop", "live")
+		f.Consistently(time.Minute, "the hub uses the real server", every(time.Second, readsKey(f, "fra1", "data?raw&dc=shop", "live")))
 
 		harness.Must(f.T, f.Kill(f.Nodes["shop1"]), f.Kill(f.Nodes["spare"]))
 		rebuild(f, rebuilding{key: "shop2", snapshot: snapshot, join: "fra1"})
@@ -290,10 +297,7 @@ func TestForcedRebuild(t *testing.T) {
 		replaceGossipKey(f, "c")
 		f.Enrol("later", trust.Client, "fra")
 		rebuild(f, rebuilding{key: "new", snapshot: snapshot, join: "ams1", force: true})
-		time.Sleep(10 * time.Second)
-		if got, err := f.Request("ams1", f.Root, "GET /v1/kv/data?raw&dc=fra", ""); got != "old" {
-			f.T.Errorf("10 s after the rebuild, ams reads %q from fra, want the snapshot's value: %v", got, err)
-		}
+		f.Eventually(10*time.Second, "ams follows the rebuild", readsKey(f, "ams1", "data?raw&dc=fra", "old"))
 		for at, path := range map[string]string{"c": "data?raw", "later": "data?raw", "ams1": "data?raw&dc=fra"} {
 			wantKey(f, at, path, "old")
 		}

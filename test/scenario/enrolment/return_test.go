@@ -90,8 +90,10 @@ func TestBranchLeavesFormerHub(t *testing.T) {
 			config, err := os.ReadFile(path)
 			harness.Must(f.T, err, os.WriteFile(path, []byte(strings.ReplaceAll(string(config), f.Nodes["fra1"].IP, "10.9.9.9")), 0o600))
 		})
-		time.Sleep(20 * time.Second)
-		wantStatus(f, "shop1", "", situation.Down, "the link to 10.9.9.9:8300 is down", "no current names from fra")
+		down := statusIs(f, "shop1", f.Identity("shop1").Secrets().ReadOnly, "", situation.Down,
+			"the link to 10.9.9.9:8300 is down", "no current names from fra")
+		f.Retry("the branch has no link", down)
+		f.Consistently(20*time.Second, "the branch does not return to its former hub", every(time.Second, down))
 	})
 }
 

@@ -20,10 +20,14 @@ func TestRollbackBehindCut(t *testing.T) {
 		fra, ams, earlier := f.Nodes["fra1"], f.Nodes["ams1"], f.T.TempDir()
 		harness.Must(f.T, f.Stop(fra), os.CopyFS(earlier, os.DirFS(fra.Dir())), f.Start(fra))
 		f.Insist("fra1", "PUT /v1/config", `{"Kind": "service-defaults", "Name": "later"}`)
-		time.Sleep(time.Minute)
-		if problems := ams.FederationProblems(); len(problems) > 0 {
-			f.T.Fatalf("a plain restart is reported: %v", problems)
-		}
+		f.Eventually(time.Minute, "ams replicates again", replies(f, "ams1", f.Root, "GET /v1/config/service-defaults", "later"))
+		f.Settle()
+		f.Consistently(time.Minute, "a plain restart is not reported", every(time.Second, func() error {
+			if problems := ams.FederationProblems(); len(problems) > 0 {
+				return fmt.Errorf("got the problems %v", problems)
+			}
+			return nil
+		}))
 
 		f.Net.Cut(fra.IP, ams.IP)
 		harness.Must(f.T, f.Stop(fra), os.RemoveAll(fra.Dir()), os.CopyFS(fra.Dir(), os.DirFS(earlier)), f.Start(fra))
@@ -50,7 +54,7 @@ func takeImage(f *lab.Fleet, servers ...string) (putBack func()) {
 	return func() {
 		for _, key := range servers {
 			harness.Must(f.T, f.Kill(f.Nodes[key]))
-			f.Nodes[key].AwaitExit()
+			f.Nodes[key].AwaitExit() // the images replace its directories
 		}
 		for dir, image := range images {
 			harness.Must(f.T, os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(image)), os.Chmod(dir, 0o700))
@@ -84,7 +88,7 @@ func TestServersPutBackBeforeRevocation(t *testing.T) {
 					f.Enrol(key, trust.Server, "fra")
 				}
 				f.Enrol("c", trust.Client, "fra")
-				time.Sleep(30 * time.Second) // until all are voters
+				awaitVoters(f, 30*time.Second)
 				putBack := takeImage(f, servers...)
 				first := replaceGossipKey(f, "c")
 				second := f.Identity("c").Ledger.LAN.Keys[0]
@@ -111,8 +115,10 @@ func TestServerPutBackBeforeNewRoot(t *testing.T) {
 	lab.WithFleet(t, func(f *lab.Fleet) {
 		f.Enrol("c", trust.Client, "fra")
 		putBack := takeImage(f, "fra1")
+		former := f.Identity("c").Secrets().All()
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-		time.Sleep(30 * time.Second)
+		f.Eventually(30*time.Second, "the keys and secrets change", keysReplaced(f, "fra1", "c"), hasRefused(f, "fra1", former...))
+		f.Settle()
 		later, before := saveSnapshot(f, "fra1"), f.Identity("c").Ledger.LAN
 		putBack()
 		wantCondition(f, "fra1", "c has a later root")
@@ -134,7 +140,7 @@ func TestFirstServerPutBackGetsLedger(t *testing.T) {
 		putBack := takeImage(f, "fra1")
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra3", trust.Server, "fra")
-		time.Sleep(30 * time.Second) // until all are voters
+		awaitVoters(f, 30*time.Second)
 		former := replaceGossipKey(f, "fra2")
 		putBack()
 		f.Retry("the later ledger at fra1", func() error {

@@ -2,6 +2,7 @@ package enrolment_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -24,12 +25,12 @@ func TestStatusOfRefusedService(t *testing.T) {
 		for _, path := range []string{situation.NamePath + "db", situation.NamePath + "DB.service.consul", "/v1/internal/dns/explain/db.service.consul"} {
 			if body := f.Insist("app1", "GET "+path, ""); !strings.Contains(body, allow) || strings.Contains(body, "spelling") ||
 				strings.Contains(body, "No such service") {
-				t.Errorf("%s does not name the refusal as the cause: %s", path, body)
+				f.T.Errorf("%s does not name the refusal as the cause: %s", path, body)
 			}
 		}
 		for _, path := range []string{situation.NamePath + "typo", "/v1/internal/dns/explain/typo.service.consul"} {
 			if body := f.Insist("app1", "GET "+path, ""); strings.Contains(body, "consul allow") {
-				t.Errorf("%s names the refusal of another service: %s", path, body)
+				f.T.Errorf("%s names the refusal of another service: %s", path, body)
 			}
 		}
 	})
@@ -39,16 +40,18 @@ func TestStatusOfRefusedService(t *testing.T) {
 func TestLeavingAgentSaysSo(t *testing.T) {
 	lab.WithFleet(t, func(f *lab.Fleet) {
 		f.Enrol("app1", trust.Client, "fra")
-		done := make(chan error)
+		done := make(chan error, 1)
 		go func() { done <- f.Nodes["app1"].Leave(f.T.Context()) }()
-		time.Sleep(2 * time.Second)
-		var self struct {
-			Member struct{ Status gossip.Status }
-		}
-		harness.Must(f.T, json.Unmarshal([]byte(f.Insist("app1", "GET /v1/agent/self", "")), &self))
-		if s := self.Member.Status; s != gossip.StatusLeaving && s != gossip.StatusLeft {
-			t.Errorf("the agent has the status %v during its leave", s)
-		}
+		f.Eventually(2*time.Second, "the agent reports its leave", func() error {
+			var self struct {
+				Member struct{ Status gossip.Status }
+			}
+			harness.Must(f.T, json.Unmarshal([]byte(f.Insist("app1", "GET /v1/agent/self", "")), &self))
+			if s := self.Member.Status; s != gossip.StatusLeaving && s != gossip.StatusLeft {
+				return fmt.Errorf("its status is %v, want leaving or left", s)
+			}
+			return nil
+		})
 		harness.Must(f.T, <-done)
 	})
 }

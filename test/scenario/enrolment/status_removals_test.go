@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"consul.internal/httpapi/situation"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/trust"
@@ -31,7 +33,7 @@ func TestStatusOfRemovedServices(t *testing.T) {
 		wantStatusAs(f, "app2", f.Root, "/name/svc3", situation.Down, "service svc3 was removed at", "by the token")
 		wantText(f, "app2", f.Root, explainPath+"svc3.service.consul", "service svc3 was removed at")
 		if body, _ := f.Request("app2", "", "GET "+situation.NamePath+"svc3", ""); strings.Contains(body, "removed") {
-			t.Errorf("a stranger sees the removal: %s", body)
+			f.T.Errorf("a stranger sees the removal: %s", body)
 		}
 
 		f.Insist("app1", "PUT /v1/catalog/deregister", `{"Node": "east"}`)
@@ -51,7 +53,7 @@ func TestStatusOfEmptiedZone(t *testing.T) {
 				changes = append(changes, fmt.Sprintf(`{"Verb": %q, "Name": "h%d.corp.example", "Type": %q, "Data": %s}`, verb, i, kind, data))
 			}
 			f.Insist("app1", "PUT /v1/dns/records", `{"Changes": [`+strings.Join(changes, ",")+`]}`)
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // -since tells the writes apart by their second
 		}
 		f.Insist("app1", "PUT /v1/dns/zones/corp.example", `{}`)
 		write("set", "A", `["10.0.0.1"]`)
@@ -72,7 +74,7 @@ func TestStatusOfEmptiedZone(t *testing.T) {
 		operator := createPolicyToken(f, `operator = "read"`)
 		for _, line := range []string{"GET " + situation.Path, "GET " + situation.NamePath + "h3.corp.example"} {
 			if body, _ := f.Request("app2", operator, line, ""); strings.Contains(body, "zone corp.example") || strings.Contains(body, "record of") {
-				t.Errorf("%s shows a zone that the token may not read: %s", line, body)
+				f.T.Errorf("%s shows a zone that the token may not read: %s", line, body)
 			}
 		}
 		wantStatusAs(f, "app2", operator, "", situation.Degraded, "12 names of a DNS zone were removed")
@@ -93,7 +95,7 @@ func TestMassRemovalOutlastsLeader(t *testing.T) {
 		f.Enrol("app1", trust.Client, "fra")
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra3", trust.Server, "fra")
-		time.Sleep(30 * time.Second)
+		awaitVoters(f, 30*time.Second)
 		registerExternal(f, "app1", 12)
 		f.Insist("app1", "PUT /v1/catalog/deregister", `{"Node": "east"}`)
 		wantStatus(f, "app1", "", situation.Degraded, "12 services were removed", "by a token")
@@ -108,22 +110,38 @@ func TestMassRemovalOutlastsRestarts(t *testing.T) {
 		f.Enrol("app1", trust.Client, "fra")
 		registerExternal(f, "app1", 12)
 		f.Insist("app1", "PUT /v1/catalog/deregister", `{"Node": "east"}`)
-		restart(f, "fra1", func(*trust.Identity) {})
-		time.Sleep(30 * time.Second)
-		wantStatusAs(f, "app1", f.Root, "", situation.Degraded, "12 services were removed", "by the token")
+		outlastsRestart := func(server string, reports ...lab.Look) {
+			f.T.Helper()
+			restart(f, server, func(*trust.Identity) {})
+			f.Settle()
+			f.Retry("the report after the restart of "+server, lab.All(reports...))
+			f.Consistently(30*time.Second, "the report after the restart of "+server, every(5*time.Second, reports...))
+		}
+		outlastsRestart("fra1", statusIs(f, "app1", f.Root, "", situation.Degraded, "12 services were removed", "by the token"))
 
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra3", trust.Server, "fra")
-		time.Sleep(30 * time.Second)
+		awaitVoters(f, 30*time.Second)
 		for _, server := range []string{"fra1", "fra2", "fra3"} {
-			restart(f, server, func(*trust.Identity) {})
-			time.Sleep(30 * time.Second)
-			wantStatus(f, "app1", "", situation.Degraded, "12 services were removed")
-			wantStatusAs(f, "app1", f.Root, "/name/svc3", situation.Down, "service svc3 was removed at")
+			outlastsRestart(server,
+				statusIs(f, "app1", f.Identity("app1").Secrets().ReadOnly, "", situation.Degraded, "12 services were removed"),
+				statusIs(f, "app1", f.Root, "/name/svc3", situation.Down, "service svc3 was removed at"))
 		}
 		registerExternal(f, "app1", 7)
 		wantStatus(f, "app1", "", situation.Healthy)
 	})
+}
+
+// refreshEachMinute shortens the refresh interval in the replies of a primary.
+func refreshEachMinute(_ *dns.Msg, messages []*dns.Msg) []*dns.Msg {
+	for _, m := range messages {
+		for _, rr := range m.Answer {
+			if soa, ok := rr.(*dns.SOA); ok {
+				soa.Refresh = 60
+			}
+		}
+	}
+	return messages
 }
 
 // TestMassRemovalInCopiedZone lets the primary of a secondary zone lose its names. No undo can repair a copy.
@@ -139,19 +157,21 @@ func TestMassRemovalInCopiedZone(t *testing.T) {
 		l, err := f.Net.Host(at).Listen(f.T.Context(), at+":53")
 		harness.Must(f.T, err)
 		p := zones.NewPrimary(f.T, apex, nil, 1, records...)
+		p.Alter(refreshEachMinute)
 		p.Serve(l)
 		_, err = rpc.Call(f.T.Context(), f.Nodes["fra1"].Caller, rpc.ZoneApply, &rpc.ZoneApplyRequest{
 			Target: rpc.Target{Token: f.Root}, Zone: apex, Create: true,
 			Settings: &dnszone.Settings{Source: dnszone.Source{Primaries: []string{at}}},
 		})
 		harness.Must(f.T, err)
-		time.Sleep(10 * time.Second)
+		f.Eventually(10*time.Second, "ams copies the zone", replies(f, "ams1", f.Root, "GET /v1/dns/zones/corp.example/records", "h11"))
+		f.Settle()
 		p.Set(2, records[0])
-		time.Sleep(11 * time.Minute)
+		time.Sleep(time.Minute) // the refresh interval
 		wantStatusAs(f, "fra1", f.Root, "", situation.Degraded, "11 names of the DNS zone", "restore the records on its primary")
 		wantStatusAs(f, "ams1", f.Root, "", situation.Degraded, "11 names of the DNS zone", "in the primary datacenter fra")
 		p.Set(3, records...)
-		time.Sleep(11 * time.Minute)
+		time.Sleep(time.Minute) // the refresh interval
 		wantStatusAs(f, "fra1", f.Root, "", situation.Healthy)
 		wantStatusAs(f, "ams1", f.Root, "", situation.Healthy)
 	})
@@ -177,7 +197,7 @@ func TestStatusRepairsOriginalNamesFirst(t *testing.T) {
 				changes = append(changes, fmt.Sprintf(`{"Verb": %q, "Name": "h%d.corp.example", "Type": "A", "Data": %s}`, verb, i, data))
 			}
 			f.Insist("app1", "PUT /v1/dns/records", `{"Changes": [`+strings.Join(changes, ",")+`]}`)
-			time.Sleep(2 * time.Second)
+			time.Sleep(2 * time.Second) // -since tells the writes apart by their second
 		}
 		f.Insist("app1", "PUT /v1/dns/zones/corp.example", `{}`)
 		write("set", `["10.0.0.1"]`, 1, 10)

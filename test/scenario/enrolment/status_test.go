@@ -22,7 +22,12 @@ func wantStatus(f *lab.Fleet, at, path string, state situation.State, texts ...s
 
 func wantStatusAs(f *lab.Fleet, at, token, path string, state situation.State, texts ...string) {
 	f.T.Helper()
-	f.Retry("the status at "+at, func() error {
+	f.Retry("the status at "+at, statusIs(f, at, token, path, state, texts...))
+}
+
+// statusIs holds if an agent's report has a state and some texts. It ends the test if the agent gives no report.
+func statusIs(f *lab.Fleet, at, token, path string, state situation.State, texts ...string) lab.Look {
+	return func() error {
 		var r situation.Report
 		body, err := f.Request(at, token, "GET "+situation.Path+path, "")
 		harness.Must(f.T, err, json.Unmarshal([]byte(body), &r))
@@ -30,7 +35,7 @@ func wantStatusAs(f *lab.Fleet, at, token, path string, state situation.State, t
 			return fmt.Errorf("want %s and %q: %s", state, texts, body)
 		}
 		return nil
-	})
+	}
 }
 
 func withStatusFleet(t *testing.T, do func(*lab.Fleet)) {
@@ -50,10 +55,10 @@ func TestStatusOfChecks(t *testing.T) {
 				"DeregisterCriticalServiceAfter": "2h"}`)
 			const deregistering, want = "GET /v1/agent/check/deregistering", `"DeregisterCriticalServiceAfter":"2h0m0s"`
 			if body, _ := f.Request(at, f.Root, deregistering, ""); !strings.Contains(body, want) {
-				t.Errorf("%s: %s, want %s", deregistering, body, want)
+				f.T.Errorf("%s: %s, want %s", deregistering, body, want)
 			}
 			if body, _ := f.Request(at, "", deregistering, ""); strings.Contains(body, "ready") {
-				t.Errorf("a stranger sees a check: %s", body)
+				f.T.Errorf("a stranger sees a check: %s", body)
 			}
 			f.Insist(at, "PUT /v1/agent/check/fail/ready?note="+f.Nodes[at].IP+":80+refused", "")
 		}
@@ -72,7 +77,7 @@ func TestStatusOfChecks(t *testing.T) {
 		wantStatusAs(f, "app2", "", "", situation.Unknown, "the token lacks")
 		wantStatusAs(f, "app2", "wrong", "", situation.Unknown, "the token was refused")
 		if body, _ := f.Request("app2", "", "GET "+situation.NamePath+"web", ""); strings.Contains(body, "app1") {
-			t.Errorf("a stranger sees an instance: %s", body)
+			f.T.Errorf("a stranger sees an instance: %s", body)
 		}
 	})
 }
@@ -95,7 +100,7 @@ func TestStatusSaysWhatClientsGet(t *testing.T) {
 		f.Insist("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "mail", "LastResort": "critical"}`)
 		wantStatus(f, "app1", "/name/mail", situation.Down, `"Text":"clients get only a last resort`)
 		if body, _ := f.Request("app1", "", "GET "+situation.NamePath+"db", ""); strings.Contains(body, `"Impacts"`) {
-			t.Errorf("a stranger learns of the failover: %s", body)
+			f.T.Errorf("a stranger learns of the failover: %s", body)
 		}
 	})
 }
@@ -168,7 +173,7 @@ func TestStatusOfOtherSites(t *testing.T) {
 			wantStatus(f, at, "", situation.Healthy)
 		}
 		wantStatusAs(f, "app1", f.Root, "?dc=ams", situation.Healthy)
-		harness.Must(t, f.Kill(f.Nodes["ams1"]))
+		harness.Must(f.T, f.Kill(f.Nodes["ams1"]))
 		wantStatus(f, "app1", "", situation.Down, "Datacenter ams is lost")
 	})
 }
@@ -178,9 +183,7 @@ func TestAgentRepairsItsEntries(t *testing.T) {
 		f.Insist("fra1", "PUT /v1/agent/service/register", `{"Name": "web"}`)
 		for _, node := range []string{"app1", "fra1", "app1", "fra1"} { // twice, so that no periodic synchronisation can do it
 			f.Insist("app2", "PUT /v1/catalog/deregister", fmt.Sprintf(`{"Node": %q, "ServiceID": "web"}`, node))
-			if !f.Await(5*time.Second, func() bool { return strings.Contains(f.Insist("fra1", "GET /v1/catalog/service/web", ""), node) }) {
-				t.Errorf("%s has not put its service back", node)
-			}
+			f.Eventually(5*time.Second, node+" puts its service back", replies(f, "fra1", f.Root, "GET /v1/catalog/service/web", node))
 		}
 	})
 }

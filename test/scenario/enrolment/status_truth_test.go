@@ -27,12 +27,8 @@ func TestStatusOfClone(t *testing.T) {
 				f.Install(clone, &identity.EnrolResult{Identity: f.Identity("app1"), Primary: "fra", Join: []string{f.Nodes["fra1"].IP}})
 				want := fmt.Sprintf("two agents run as node app1, at %s:8301 and at %s:8301", original.IP, clone.IP)
 				wantStatus(f, "app2", "", situation.Degraded, want)
-				for range 10 {
-					time.Sleep(10 * time.Second)
-					if body := f.Insist("app2", "GET "+situation.Path, ""); !strings.Contains(body, want) {
-						t.Fatalf("the report has ended while the clone runs: %s", body)
-					}
-				}
+				f.Consistently(100*time.Second, "the report lasts while the clone runs",
+					every(10*time.Second, replies(f, "app2", f.Root, "GET "+situation.Path, want)))
 				harness.Must(f.T, f.Kill(clone))
 				wantStatus(f, "app2", "", situation.Healthy)
 			})
@@ -52,7 +48,7 @@ func TestCloneLeaves(t *testing.T) {
 		original, clone := f.Nodes["app1"], f.Add(lab.Spec{Key: "clone", Name: "app1"})
 		clone.ID = original.ID
 		f.Install(clone, &identity.EnrolResult{Identity: f.Identity("app1"), Primary: "fra", Join: []string{f.Nodes["fra1"].IP}})
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // how long the clone runs
 		began := time.Now()
 		harness.Must(f.T, f.Leave(clone))
 		if took := time.Since(began); took > 20*time.Second {
@@ -82,7 +78,7 @@ func TestStatusOfMovedAgent(t *testing.T) {
 			f.WantNode("app2", "app1", "fra")
 		}
 		if body := f.Insist("app2", "GET "+situation.Path, ""); strings.Contains(body, "two agents") {
-			t.Errorf("an agent that has moved and returned counts as a clone: %s", body)
+			f.T.Errorf("an agent that has moved and returned counts as a clone: %s", body)
 		}
 	})
 }
@@ -96,7 +92,7 @@ func TestRevokedServerLeavesNoRemains(t *testing.T) {
 		wantText(f, "fra1", f.Root, "GET /v1/status/peers", f.Nodes["fra3"].IP)
 		snapshot := saveSnapshot(f, "fra1")
 		harness.Must(f.T, f.Kill(f.Nodes["fra3"]))
-		time.Sleep(3 * time.Second)
+		time.Sleep(3 * time.Second) // the outage before the revocation
 		f.Insist("fra1", "PUT /v1/enrolment/revoke", `{"Node": "fra3"}`)
 		wantText(f, "ams1", f.Root, "GET /v1/agent/enrolment", `"RevokedServers":["fra3.fra"]`)
 		for _, at := range []string{"fra1", "ams1"} {
@@ -126,7 +122,7 @@ func TestAcceptAtBranch(t *testing.T) {
 			in := &rpc.AcceptDatacenterRequest{Target: rpc.Target{Datacenter: "shop", Token: f.Root}, Name: "fra"}
 			out, err := rpc.Call(f.T.Context(), f.Nodes[at].Caller, rpc.AcceptDatacenter, in)
 			if err != nil || out.NamesKept != "" || !out.OnlyHere {
-				t.Errorf("accepting fra for the branch at %s: got %+v, %v; want a success with OnlyHere", at, out, err)
+				f.T.Errorf("accepting fra for the branch at %s: got %+v, %v; want a success with OnlyHere", at, out, err)
 			}
 		}
 	})
@@ -138,7 +134,7 @@ func TestStatusOfChangeAtNewServer(t *testing.T) {
 		f.Insist("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "*", "Failover": ["nearest"]}`)
 		changed := "was changed at " + time.Now().UTC().Format("15:04:")
 		f.Insist("fra1", "PUT /v1/agent/check/register", `{"Name": "disk", "TTL": "1h", "Status": "warning"}`)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // the age of both changes when the new server gets them
 		f.Enrol("fra2", trust.Server, "fra")
 		wantStatus(f, "fra2", "", situation.Degraded, changed, `"Earlier":true`) // it does not know since when the check warns
 		f.Enrol("ams1", trust.NewDatacenter, "ams")

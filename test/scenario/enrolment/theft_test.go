@@ -69,10 +69,9 @@ func TestStolenServerIsLockedOut(t *testing.T) {
 		off := f.Identity("off")
 		f.Insist("fra1", "PUT /v1/acl/token/"+off.Self.Accessors.Agent, `{"Local": true, "NodeIdentities": [{"NodeName": "off", "Datacenter": "fra"}],
 			"ServiceIdentities": [{"ServiceName": "web"}, {"ServiceName": "added"}]}`)
-		time.Sleep(30 * time.Second) // until all are voters
+		awaitVoters(f, 30*time.Second)
 		before := saveSnapshot(f, "fra1")
 		harness.Must(f.T, f.Kill(f.Nodes["stolen"]), f.Kill(f.Nodes["off"]))
-		f.Nodes["stolen"].AwaitExit() // its files change until it has closed
 		thief, secrets := f.Identity("stolen"), secretsOnDisk(f, "stolen")
 		for _, key := range []string{"ams1", "ams-c", "shop1"} { // a server may have seen their seeds
 			secrets = append(secrets, f.Identity(key).Derived().All()...)
@@ -88,17 +87,19 @@ func TestStolenServerIsLockedOut(t *testing.T) {
 		}
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", "")
 		wantForgeryRefused(f, thief)
-		for range 200 {
-			for _, at := range watchers {
-				if addrs, err := f.Resolve(at, "web.service.fra.consul."); !slices.Contains(addrs, f.Nodes["on"].IP) {
-					f.T.Fatalf("DNS at %s has a gap while the tokens are replaced: %v %v", at, addrs, err)
-				}
-			}
-			time.Sleep(100 * time.Millisecond)
+		var answers []lab.Look
+		for _, at := range watchers {
+			answers = append(answers, resolves(f, at, "web.service.fra.consul.", "on"))
 		}
+		f.Consistently(20*time.Second, "DNS has no gap while the tokens are replaced", answers...)
 		replaceManagementToken(f)
-		time.Sleep(time.Minute)
-		for _, server := range []string{"fra1", "fra2", "ams1", "shop1"} {
+		servers, ended := []string{"fra1", "fra2", "ams1", "shop1"}, []lab.Look{keysReplaced(f, "fra1", "fra2", "on")}
+		for _, server := range servers {
+			ended = append(ended, hasRefused(f, server, secrets...))
+		}
+		f.Eventually(time.Minute, "the stolen keys and secrets end", ended...)
+		f.Settle()
+		for _, server := range servers {
 			if valid := validAt(f, server, secrets); len(valid) > 0 {
 				f.T.Errorf("%s accepts these secrets of the stolen disk: %v", server, valid)
 			}
@@ -118,10 +119,7 @@ func TestStolenServerIsLockedOut(t *testing.T) {
 		wantLockedOut(f, "off", "fra1", off)
 
 		f.Insist("fra1", "PUT /v1/snapshot", before)
-		time.Sleep(2 * time.Second)
-		if valid := validAt(f, "fra1", f.Identity("on").Derived().All()); len(valid) > 0 {
-			f.T.Errorf("a restore has brought these secrets back: %v", valid)
-		}
+		f.Eventually(2*time.Second, "the restored secrets end", hasRefused(f, "fra1", f.Identity("on").Derived().All()...))
 		f.WantWeb("on", "on", "fra")
 	})
 }
@@ -149,15 +147,14 @@ func TestOldAgentKeepsDerivedTokens(t *testing.T) {
 		harness.Must(f.T, err)
 		old := e.Identity
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", "")
-		time.Sleep(time.Minute)
-		if valid := validAt(f, "fra1", old.Derived().All()); len(valid) != 3 {
-			f.T.Fatalf("a new root without a theft has left %d of 3 tokens", len(valid))
-		}
+		f.Consistently(time.Minute, "a new root without a theft keeps the tokens", every(time.Second, func() error {
+			if valid := validAt(f, "fra1", old.Derived().All()); len(valid) != 3 {
+				return fmt.Errorf("%d of 3 are valid", len(valid))
+			}
+			return nil
+		}))
 		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-		time.Sleep(time.Minute)
-		if valid := validAt(f, "fra1", old.Derived().All()); len(valid) > 0 {
-			f.T.Fatalf("a machine that is off has kept these tokens: %v", valid)
-		}
+		f.Eventually(time.Minute, "a machine that is off loses its tokens", hasRefused(f, "fra1", old.Derived().All()...))
 		own, err1 := old.Certificate()
 		c, err2 := f.Net.Host("10.9.9.9").Dial(f.T.Context(), f.Nodes["fra1"].IP+":8300")
 		harness.Must(f.T, err1, err2)
@@ -180,10 +177,12 @@ func TestEnrolledBootstrap(t *testing.T) {
 		}
 		harness.Must(f.T, f.Stop(server), os.RemoveAll(server.Dir()), f.Start(server))
 		f.WantNode("fra1", "fra1", "fra")
-		time.Sleep(5 * time.Second) // the reset index changes until the server has created its tokens
-		if valid := validAt(f, "fra1", []string{first}); len(valid) > 0 {
-			f.T.Error("the deleted management token is valid again")
-		}
+		f.Consistently(5*time.Second, "while the server creates its tokens, which changes the reset index", func() error {
+			if len(validAt(f, "fra1", []string{first})) > 0 {
+				return errors.New("the deleted management token is valid again")
+			}
+			return nil
+		})
 		_, err := f.Request("fra1", "", "PUT /v1/acl/bootstrap", "")
 		f.WantRefusal(err, "reset index")
 		index := regexp.MustCompile(`reset index: (\d+)`).FindStringSubmatch(err.Error())[1]
@@ -202,6 +201,11 @@ func wantReply(f *lab.Fleet, at, line string) string {
 	return reply
 }
 
+const (
+	longCut   = 2 * time.Minute // outlasts the former secrets, and lets the pauses between retries grow
+	queryPace = 100 * time.Millisecond
+)
+
 // TestCutOffClientGetsNewTokens lets a client agent return after its former secrets have ended.
 func TestCutOffClientGetsNewTokens(t *testing.T) {
 	lab.WithFleet(t, func(f *lab.Fleet) {
@@ -209,14 +213,14 @@ func TestCutOffClientGetsNewTokens(t *testing.T) {
 		for range 3 { // the agent's pauses are random
 			f.Net.Cut(f.Nodes["c"].IP, f.Nodes["fra1"].IP)
 			f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-			time.Sleep(2 * time.Minute)
+			time.Sleep(longCut)
 			f.Net.Heal(f.Nodes["c"].IP, f.Nodes["fra1"].IP)
 			failed := 0
 			for range 300 {
 				if _, err := f.Resolve("c", "fra1.node.consul."); err != nil && strings.Contains(err.Error(), "SERVFAIL") {
 					failed++
 				}
-				time.Sleep(100 * time.Millisecond)
+				time.Sleep(queryPace)
 			}
 			if failed > 20 {
 				f.T.Errorf("DNS has failed for %d of 300 queries, want at most 20", failed)
@@ -241,7 +245,7 @@ func TestCutOffSiteGetsNewTokens(t *testing.T) {
 			f.Net.Cut(f.Nodes["ams1"].IP, f.Nodes["fra1"].IP)
 			f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
 			f.Insist("fra1", "DELETE /v1/acl/token/"+accessor, "")
-			time.Sleep(2 * time.Minute)
+			time.Sleep(longCut)
 			if _, err := f.Resolve("c", "web.service.ams.consul."); err == nil || !strings.Contains(err.Error(), f.Nodes["ams1"].IP) {
 				f.T.Fatalf("want the last known answer for ams: %v", err)
 			}
@@ -252,7 +256,7 @@ func TestCutOffSiteGetsNewTokens(t *testing.T) {
 					failed++
 				}
 				accepted += len(validAt(f, "ams1", []string{secret}))
-				time.Sleep(100 * time.Millisecond)
+				time.Sleep(queryPace)
 			}
 			if failed > 100 || accepted > 150 {
 				f.T.Errorf("of 450 rounds, DNS has failed in %d and the deleted token was valid in %d; want at most 100 and 150", failed, accepted)
@@ -267,15 +271,18 @@ func TestNewTokensKeepTSIGKeys(t *testing.T) {
 		f.Enrol("ams1", trust.NewDatacenter, "ams")
 		f.Insist("fra1", "PUT /v1/dns/zones/corp.example", "")
 		f.Insist("fra1", "PUT /v1/dns/keys/first", `{"Zone": "corp.example"}`)
-		time.Sleep(5 * time.Second)
-		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-		time.Sleep(12 * time.Second)
-		f.Insist("fra1", "PUT /v1/dns/keys/second", `{"Zone": "corp.example"}`)
-		for range 50 {
-			if time.Sleep(100 * time.Millisecond); f.Nodes["ams1"].Store.State().TSIGKey("first.") == nil {
-				f.T.Fatal("ams has deleted its copy of a key")
+		copied := func() error {
+			if f.Nodes["ams1"].Store.State().TSIGKey("first.") == nil {
+				return errors.New("ams has no copy of the first key")
 			}
+			return nil
 		}
+		f.Eventually(5*time.Second, "ams replicates", copied)
+		f.Settle()
+		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+		f.Consistently(12*time.Second, "until the former secret has ended", copied)
+		f.Insist("fra1", "PUT /v1/dns/keys/second", `{"Zone": "corp.example"}`)
+		f.Consistently(5*time.Second, "after a change of the keys", copied)
 		for key, n := range f.Nodes {
 			if n.Logs.FilterMessageSnippet("expires soon").Len() > 0 {
 				f.T.Errorf("%s tells the operator to replace a token that the servers replace", key)

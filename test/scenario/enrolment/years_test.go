@@ -20,14 +20,7 @@ func jump(f *lab.Fleet, d time.Duration, keys string) {
 		harness.Must(f.T, f.Stop(n))
 	}
 	time.Sleep(d)
-	wake(f, keys)
-}
-
-func wake(f *lab.Fleet, keys string) {
-	f.T.Helper()
-	for key := range strings.FieldsSeq(keys) {
-		harness.Must(f.T, f.Start(f.Nodes[key]))
-	}
+	f.Up(strings.Fields(keys)...)
 }
 
 // wantWorking waits until the machines have fresh certificates below one root, and each resolves a new service of each one's datacenter.
@@ -70,13 +63,13 @@ func TestEnrolledForThreeYears(t *testing.T) {
 		jump(f, 4*month, ams+shop)
 		wantWorking(f, ams)
 		f.WantWeb("shop-c", "shop-c", "shop")
-		wake(f, fra)
+		f.Up(strings.Fields(fra)...)
 
 		f.T.Log("the branch and the servers of ams are off for six months, and miss a new root and a restore")
 		jump(f, 2*month, fra+"ams-c")
 		f.Insist("fra-c", "PUT /v1/enrolment/replace-root", "")
 		f.Insist("fra1", "PUT /v1/snapshot", beforeAMS)
-		time.Sleep(time.Minute) // the gossip keys are replaced
+		f.Eventually(time.Minute, "the gossip keys change", keysReplaced(f, "fra1", "fra-c"))
 		wantWorking(f, "fra-c")
 		jump(f, 4*month, fra+ams+shop)
 		wantWorking(f, "fra-c"+ams+shop)
@@ -85,7 +78,8 @@ func TestEnrolledForThreeYears(t *testing.T) {
 		jump(f, 12*month, ams+shop)
 		f.Insist("ams1", "PUT /v1/operator/federation/promote", "{}")
 		f.Insist("ams-c", "PUT /v1/enrolment/replace-root", "")
-		time.Sleep(time.Minute)
+		f.Settle("ams")
+		f.Eventually(time.Minute, "the gossip keys change", keysReplaced(f, "ams1", "ams2", "ams3", "ams-c"))
 		wantWorking(f, ams)
 		jump(f, 3*365*24*time.Hour-time.Since(began), fra+ams+shop)
 		wantWorking(f, ams+"fra-c"+shop)
@@ -107,6 +101,7 @@ func TestEnrolledRootRetires(t *testing.T) {
 		f.Enrol("fra2", trust.Server, "fra")
 		f.Enrol("fra-c", trust.Client, "fra")
 		f.Insist("fra-c", "PUT /v1/enrolment/replace-root", "")
+		// Consistently would ask too seldom by the time at which the root retires.
 		for end := time.Now().Add(trust.RootOverlap + time.Minute); time.Now().Before(end); time.Sleep(time.Second) {
 			if addrs, err := f.Resolve("fra-c", "web.service.consul."); len(addrs) != 2 {
 				f.T.Fatalf("%s before the end: %v, %v", time.Until(end), addrs, err)
