@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,9 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/test/lab"
 )
+
+// shortChange is too short for an agent to take a change of its addresses as lasting.
+const shortChange = 3 * time.Second
 
 // startWatched starts an agent that watches its address.
 func startWatched(c *lab.Cluster, s lab.Spec) *lab.Node {
@@ -54,15 +58,14 @@ func followMove(c *lab.Cluster, n *lab.Node) {
 // wantNode waits until the catalog has a node's address and failing checks as in want, and checks that it stays so.
 func wantNode(c *lab.Cluster, n *lab.Node, want string) {
 	c.T.Helper()
-	var got string
-	is := func() bool {
+	is := func() error {
 		leader := c.Leader()
 		if leader == nil {
-			return false
+			return errors.New("no server leads")
 		}
 		node, ok := leader.Store.State().Node(n.Name)
 		if !ok {
-			return false
+			return errors.New("the catalog lacks it")
 		}
 		_, checks := leader.Store.State().NodeChecks(nil, n.Name)
 		words := []string{node.Address}
@@ -72,12 +75,13 @@ func wantNode(c *lab.Cluster, n *lab.Node, want string) {
 			}
 		}
 		slices.Sort(words[1:])
-		got = strings.Join(words, " ")
-		return got == want
+		if got := strings.Join(words, " "); got != want {
+			return fmt.Errorf("got %q, want %q", got, want)
+		}
+		return nil
 	}
-	if !c.Await(30*time.Second, is) || c.Await(30*time.Second, func() bool { return !is() }) {
-		c.T.Fatalf("%s is %q, want %q", n.Key, got, want)
-	}
+	c.Eventually(30*time.Second, "the node of "+n.Key, is)
+	c.Consistently(30*time.Second, "the node of "+n.Key, is)
 }
 
 // wantLogged checks how many lines of an agent have a text.
@@ -95,7 +99,7 @@ func withAddressCluster(t *testing.T, flags []string, test func(c *lab.Cluster, 
 		c := lab.NewCluster(t)
 		server := startWatched(c, lab.Spec{Key: "s1", Server: true, Expect: 1})
 		client := startWatched(c, lab.Spec{Key: "c1", Join: []string{"s1"}, Flags: flags})
-		time.Sleep(10 * time.Second)
+		c.Settle()
 		test(c, server, client)
 	})
 }
@@ -105,7 +109,7 @@ func TestLostAddressIsWithdrawn(t *testing.T) {
 		lose(c, client, "tun0", "10.8.0.7")
 		wantNode(c, client, "10.0.0.2 _lost_address serfHealth")
 		c.Net.Isolate(client.IP) // its gossip then has the server as failed, which answers again at its server port
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute)  // the length of the outage
 		c.Net.HealAll()
 		c.Net.CutPort(client.IP, server.IP, 8301)
 		lose(c, client, "tun0", "10.8.0.7")
@@ -145,7 +149,7 @@ func TestClientMoves(t *testing.T) {
 func TestShortChangeCausesNoMove(t *testing.T) {
 	withAddressCluster(t, nil, func(c *lab.Cluster, _, client *lab.Node) {
 		client.NIC.Set("eth0", "10.0.0.77")
-		time.Sleep(3 * time.Second)
+		time.Sleep(shortChange)
 		client.NIC.Set("eth0", client.IP)
 		wantNode(c, client, "10.0.0.2")
 		wantLogged(c, client, "moving", 0)
@@ -169,7 +173,7 @@ func TestFloatingAddressIsNotTaken(t *testing.T) {
 func TestClientMovesAfterShortOverlap(t *testing.T) {
 	withAddressCluster(t, nil, func(c *lab.Cluster, _, client *lab.Node) {
 		client.NIC.Set("eth0", client.IP, "10.0.0.77")
-		time.Sleep(3 * time.Second)
+		time.Sleep(shortChange)
 		lose(c, client, "eth0", "10.0.0.77")
 		followMove(c, client)
 		wantNode(c, client, "10.0.0.77")
@@ -253,12 +257,15 @@ func TestLeaderWithoutAddressHandsOver(t *testing.T) {
 		for _, key := range keys {
 			startWatched(c, lab.Spec{Key: key, Server: true, Expect: 3, Join: keys})
 		}
-		time.Sleep(30 * time.Second)
+		c.Settle()
 		old := c.Leader()
 		lose(c, old, "eth0", "10.0.0.77")
-		if !c.Await(10*time.Second, func() bool { return c.Leader() != nil && c.Leader() != old }) {
-			t.Fatal("the server without its address still leads")
-		}
+		c.Eventually(10*time.Second, "another server leads", func() error {
+			if now := c.Leader(); now == nil || now == old {
+				return fmt.Errorf("the leaders are %v, want another than %s", leaders(c), old.Key)
+			}
+			return nil
+		})
 		wantNode(c, old, old.IP+" _lost_address serfHealth")
 	})
 }

@@ -41,22 +41,22 @@ func TestDisconnectedAgent(t *testing.T) {
 			})
 			return nodes
 		}
-		await := func(when string, want ...string) {
-			t.Helper()
-			if !k.Await(30*time.Second, func() bool { return slices.Equal(named(lab.RootToken), want) }) {
-				t.Fatalf("%s: the leader names %q, want %q", when, named(lab.RootToken), want)
+		reports := func(want ...string) lab.Look {
+			return func() error {
+				if got := named(lab.RootToken); !slices.Equal(got, want) {
+					return fmt.Errorf("the leader names %q, want %q", got, want)
+				}
+				return nil
 			}
 		}
-		if k.Await(time.Minute, func() bool { return len(named(lab.RootToken)) > 0 }) {
-			t.Fatalf("a false alarm: %q", named(lab.RootToken))
-		}
+		k.Consistently(time.Minute, "no false alarm", reports())
 
 		cut := k.Nodes["c0"]
 		for _, key := range servers {
 			k.Net.Reset(cut.IP, k.Nodes[key].IP) // this network has no limit on unacknowledged data
 			k.Net.CutPort(cut.IP, k.Nodes[key].IP, 8300)
 		}
-		await("behind a firewall", "c0")
+		k.Eventually(30*time.Second, "behind a firewall", reports("c0"))
 		for _, line := range []string{
 			`consul_agents_disconnected{datacenter="dc1"} 1`, `consul_agents_disconnected_node{datacenter="dc1",node="c0"} 1`,
 		} {
@@ -70,13 +70,13 @@ func TestDisconnectedAgent(t *testing.T) {
 
 		k.Must(k.Kill(k.elected()))
 		k.elected()
-		await("after an election")
-		time.Sleep(15 * time.Second) // until the pool has lost the former leader
-		await("at the next leader", "c0")
+		k.Eventually(30*time.Second, "after an election", reports())
+		k.Eventually(15*time.Second, "the pool loses the former leader", seesAlive(k.elected(), len(k.Running(false))))
+		k.Eventually(30*time.Second, "at the next leader", reports("c0"))
 		for _, key := range servers {
 			k.Net.HealPort(cut.IP, k.Nodes[key].IP, 8300)
 		}
-		await("with an open port")
+		k.Eventually(30*time.Second, "with an open port", reports())
 	})
 }
 

@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/rpc"
@@ -13,16 +12,16 @@ import (
 func TestFlushNamesTheSilent(t *testing.T) {
 	t.Parallel()
 	lab.WithSites(t, "1s1 1c1 1c2", nil, func(s *lab.Sites) {
-		if err := s.Kill(s.Nodes["1c2"]); err != nil {
-			s.T.Fatal(err)
-		}
-		for _, want := range []string{"did not answer; try again", "has failed; if it still runs, flush it by itself"} {
+		flush := func(want string) {
+			s.T.Helper()
 			out := lab.Insist(s, "1c1", rpc.PoolFlushDNS, &rpc.FlushDNSRequest{Name: "example.com"})
 			if out.Confirmed != 2 || len(out.Unconfirmed) != 1 || out.Unconfirmed["1c2"] != want {
 				s.T.Errorf("got %+v, want 1c2 with %q", out, want)
 			}
-			time.Sleep(time.Minute)
-			synctest.Wait()
 		}
+		s.Down("1c2")
+		flush("did not answer; try again")
+		s.Eventually(time.Minute, "the pool loses 1c2", seesAlive(s.Nodes["1s1"], 2), seesAlive(s.Nodes["1c1"], 2))
+		flush("has failed; if it still runs, flush it by itself")
 	})
 }

@@ -17,7 +17,6 @@ func age(n *lab.Node, downtime string) error {
 	if err != nil {
 		return err
 	}
-	n.AwaitExit()
 	path := filepath.Join(n.Dir(), "server_metadata.json")
 	if _, err := os.Stat(path); err != nil {
 		return errors.New("the server has not saved when it last ran")
@@ -27,7 +26,6 @@ func age(n *lab.Node, downtime string) error {
 
 // recoverAlone makes a stopped server the only voter, as "consul operator raft recover" does.
 func recoverAlone(n *lab.Node) error {
-	n.AwaitExit()
 	r, err := store.OpenRecovery(n.Dir())
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,7 +39,7 @@ func dig(n *lab.Node, name string, qtype uint16) string {
 
 // members returns the name, role and status of each LAN pool member as an agent sees
 // it.
-func members(c *lab.Cluster, n *lab.Node) []string {
+func members(n *lab.Node) []string {
 	pool := n.Pools.LAN()
 	if pool == nil {
 		return []string{"no pool"}
@@ -62,6 +63,38 @@ func alive(n *lab.Node) (count int) {
 		}
 	}
 	return count
+}
+
+// seesAlive holds if an agent's pool has a number of live members.
+func seesAlive(n *lab.Node, want int) lab.Look {
+	return func() error {
+		if alive(n) != want {
+			return fmt.Errorf("%s has the members %q, want %d live ones", n.Key, members(n), want)
+		}
+		return nil
+	}
+}
+
+// hasLeader holds if a server leads a majority.
+func hasLeader(c *lab.Cluster) lab.Look {
+	return func() error {
+		if c.Leader() == nil {
+			return errors.New("no server leads")
+		}
+		return nil
+	}
+}
+
+// storesNodes holds if a server's catalog contains the nodes.
+func storesNodes(n *lab.Node, names ...string) lab.Look {
+	return func() error {
+		for _, name := range names {
+			if _, ok := n.Store.State().Node(name); !ok {
+				return fmt.Errorf("%s lacks the node %s", n.Key, name)
+			}
+		}
+		return nil
+	}
 }
 
 // peers returns the raft servers as an agent reads them, each with "voter" or

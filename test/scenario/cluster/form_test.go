@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/rpc"
 	"consul.internal/test/harness"
 	"consul.internal/test/lab"
 )
 
-var allOrders = flag.Bool("cluster.all", false, "form the cluster in all 120 start orders, with data directories too; else in every fifth, in memory")
+var allOrders = flag.Bool("cluster.all", false,
+	"form the cluster in all 120 start orders, with data directories too; else in every fifth, in memory")
 
 // formTime is the longest time that a cluster may take to form after its last agent has
 // started.
@@ -84,28 +86,28 @@ func form(t *testing.T, order []string, carrier string, pause time.Duration, mem
 	began := time.Now()
 	voters := []string{"s1 voter", "s2 voter", "s3 voter"}
 	complete := "c1 passing|c2 passing|s1 passing consul|s2 passing consul|s3 passing consul"
-	formed := c.Await(formTime, func() bool {
+	c.Eventually(formTime, what, func() error {
 		if len(c.ClusterIDs()) > 1 {
 			t.Fatalf("%s: two clusters", what)
 		}
-		if c.Leader() == nil {
-			return false
+		if err := hasLeader(c)(); err != nil {
+			return err
 		}
 		for _, n := range c.Running(false) {
-			if alive(n) != 5 || !slices.Equal(peers(c, n), voters) {
-				return false
+			if err := seesAlive(n, 5)(); err != nil {
+				return err
+			}
+			if got := peers(c, n); !slices.Equal(got, voters) {
+				return fmt.Errorf("%s has the raft servers %q, want %q", n.Key, got, voters)
 			}
 		}
-		in, err := catalogAt(c, c.Nodes["c2"], 0)
-		return err == nil && strings.Join(in, "|") == complete
+		nodes, err := catalogAt(c, c.Nodes["c2"], rpc.Default)
+		if got := strings.Join(nodes, "|"); err == nil && got != complete {
+			return fmt.Errorf("the catalog is %q, want %q", got, complete)
+		}
+		return err
 	})
 	took := time.Since(began)
-	if !formed {
-		t.Errorf("%s: not formed within %v", what, formTime)
-		for _, n := range c.Running(false) {
-			t.Logf("%s has the members %v and the raft servers %v", n.Key, members(c, n), peers(c, n))
-		}
-	}
 	if ids := c.ClusterIDs(); len(ids) != 1 {
 		t.Errorf("%s: cluster IDs %v", what, ids)
 	}

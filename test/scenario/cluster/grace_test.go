@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -29,12 +30,16 @@ func (k *sessionCluster) holder(delay time.Duration) (n *lab.Node, session strin
 // awaitHealth waits until the check serfHealth of a node has a status.
 func (k *sessionCluster) awaitHealth(n *lab.Node, status catalog.Status, within time.Duration) {
 	k.T.Helper()
-	if !k.Await(within, func() bool {
+	k.Eventually(within, "the health of "+n.Name, func() error {
 		_, checks := k.elected().Store.State().NodeChecks(nil, n.Name)
-		return len(checks) == 1 && checks[0].Status == status
-	}) {
-		k.T.Fatalf("%s is not %s within %v", n.Name, status, within)
-	}
+		if len(checks) != 1 {
+			return fmt.Errorf("got %d checks, want one", len(checks))
+		}
+		if got := checks[0].Status; got != status {
+			return fmt.Errorf("got %s, want %s", got, status)
+		}
+		return nil
+	})
 }
 
 // TestSessionOverShortAbsence checks that a node leaves the answers and keeps its lock.
@@ -50,8 +55,8 @@ func TestSessionOverShortAbsence(t *testing.T) {
 		k.Net.Isolate(n.IP)
 		k.awaitHealth(n, catalog.Critical, 5*time.Second)
 		k.Net.HealAll()
-		time.Sleep(15 * time.Second)
-		if !k.exists(id) || k.lock("held", k.session("", 0)) {
+		k.Consistently(15*time.Second, "the session lasts", k.sessionExists(id, true))
+		if k.lock("held", k.session("", 0)) {
 			t.Error("the session has lost its lock")
 		}
 	})
@@ -70,11 +75,13 @@ func TestGraceOverLeaders(t *testing.T) {
 		time.Sleep(grace / 2)
 		lost := time.Now()
 		leaderLosses[handOver].do(k)
-		if !k.Await(2*grace, func() bool { return !k.exists(id) }) || time.Since(lost) < grace {
-			t.Fatalf("the session ended %v after the change of the leader, or never", time.Since(lost))
+		k.Eventually(2*grace, "the session ends", k.sessionExists(id, false))
+		if time.Since(lost) < grace {
+			t.Fatalf("the session ended %v after the change of the leader, want at least %v", time.Since(lost), grace)
 		}
-		if !k.Await(2*delay, func() bool { return k.lock("held", rival) }) || time.Since(lost) < grace+delay {
-			t.Errorf("the lock was free %v after the change of the leader, or never", time.Since(lost))
+		k.Eventually(2*delay, "the lock delay ends", k.acquires("held", rival))
+		if time.Since(lost) < grace+delay {
+			t.Errorf("the lock was free %v after the change of the leader, want at least %v", time.Since(lost), grace+delay)
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"consul.internal/mesh/leaf"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -15,10 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
 	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
+	"consul.internal/mesh/leaf"
 	"consul.internal/model/ca"
 	"consul.internal/rpc"
 	"consul.internal/rpc/enroll"
@@ -31,12 +29,9 @@ import (
 var identityFull = flag.Bool("identity.full", false, "let TestLeavesOutliveServers run until the server without a leader stops signing")
 
 // succeed repeats a step for a minute.
-func succeed(c *lab.Cluster, what string, step func() error) {
+func succeed(c *lab.Cluster, what string, step lab.Look) {
 	c.T.Helper()
-	var err error
-	if !c.Await(time.Minute, func() bool { err = step(); return err == nil }) {
-		c.T.Fatalf("%s did not succeed within a minute: %v", what, err)
-	}
+	c.Eventually(time.Minute, what, step)
 }
 
 // leafOf returns a service's leaf at n, and checks that a peer accepts it.
@@ -50,13 +45,16 @@ func leafOf(c *lab.Cluster, n, peer *lab.Node, service, token string) (l *leaf.L
 	return l
 }
 
+// rotationTime is the time in which datacenters and agents follow a new root.
+const rotationTime = 10 * time.Second
+
+// rotate replaces the root of the mesh.
 func rotate(c *lab.Cluster, n *lab.Node, token string) {
 	c.T.Helper()
 	_, err := rpc.Call(c.T.Context(), n.Caller, rpc.CAConfigSet, &rpc.CAConfigRequest{
 		Target: rpc.Target{Token: token}, Config: ca.Config{Provider: ca.Consul, Config: map[string]any{"RootGeneration": time.Now().Unix()}},
 	})
 	c.Must(err)
-	time.Sleep(10 * time.Second)
 }
 
 // TestLeavesOutliveServers checks that one server without a quorum renews leaves, and that a
@@ -75,20 +73,20 @@ func TestLeavesOutliveServers(t *testing.T) {
 		c1 := c.Add(lab.Spec{Key: "c1", Join: []string{"s1"}})
 		c.Must(c.Start(c1))
 		first := leafOf(c, c1, c1, "web", "")
-		time.Sleep(15 * time.Second)
+		c.Settle()
 		last := c.Leader()
 		for _, n := range c.Running(true) {
 			if n != last {
 				c.Must(c.Kill(n))
 			}
 		}
-		time.Sleep(36 * time.Minute)
+		time.Sleep(36 * time.Minute) // the leaf is due for renewal
 		renewed := leafOf(c, c1, c1, "web", "")
 		if _, err := c1.Leaves.Leaf(t.Context(), "db", "", 0); renewed == first || !errors.Is(err, fault.NoLeader) {
 			t.Fatalf("without a quorum: renewed %t, a new leaf: %v", renewed != first, err)
 		}
 		if *identityFull {
-			time.Sleep(25 * time.Minute)
+			time.Sleep(25 * time.Minute) // the server has had no leader for the lifetime of a leaf
 			renewed = leafOf(c, c1, c1, "web", "")
 			time.Sleep(time.Until(renewed.TLS.Leaf.NotAfter) - 5*time.Minute)
 			if leafOf(c, c1, c1, "web", "") != renewed {
@@ -102,7 +100,7 @@ func TestLeavesOutliveServers(t *testing.T) {
 		if leafOf(c, c1, c1, "web", "").KeyPEM != renewed.KeyPEM {
 			t.Error("the restarted agent has another leaf")
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the leaf expires
 		if _, err := c1.Leaves.Leaf(t.Context(), "web", "", 0); err == nil {
 			t.Error("an expired leaf is answered")
 		}
@@ -122,17 +120,25 @@ func TestSecondaryAuthority(t *testing.T) {
 	lab.Bubble(t, func(t *testing.T) {
 		c := lab.NewCluster(t)
 		s1 := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1})
-		s2 := c.Add(lab.Spec{Key: "s2", Server: true, Expect: 1, Flags: []string{"-datacenter=dc2", `-hcl=primary_datacenter = "dc1"`, "-retry-join-wan=" + s1.IP}})
+		s2 := c.Add(lab.Spec{Key: "s2", Server: true, Expect: 1, Flags: []string{
+			"-datacenter=dc2", `-hcl=primary_datacenter = "dc1"`, "-retry-join-wan=" + s1.IP,
+		}})
 		c.Must(c.Start(s1), c.Start(s2))
-		time.Sleep(20 * time.Second)
-		if s1.Store.CA() != nil || s2.Store.CA() != nil {
-			t.Error("an authority that nobody uses was created, so that earlier releases cannot read the data")
-		}
+		c.Consistently(20*time.Second, "before the first leaf", func() error {
+			if s1.Store.CA() != nil || s2.Store.CA() != nil {
+				return errors.New("an authority that nobody uses was created, so that earlier releases cannot read the data")
+			}
+			return nil
+		})
 		first := leafOf(c, s2, s1, "db", "")
 		rotate(c, s1, "")
-		if leafOf(c, s2, s1, "db", "") == first || s1.Store.CA().Roots.Roots[0].RetireAt.IsZero() {
-			t.Error("the secondary datacenter has not followed the rotation")
-		}
+		c.Eventually(rotationTime, "the secondary datacenter follows the rotation", func() error {
+			renewed, retires := leafOf(c, s2, s1, "db", "") != first, !s1.Store.CA().Roots.Roots[0].RetireAt.IsZero()
+			if !renewed || !retires {
+				return fmt.Errorf("the leaf is renewed: %t, and the former root retires: %t; want both", renewed, retires)
+			}
+			return nil
+		})
 
 		c.Must(c.Kill(s1), c.Stop(s2), c.Start(s2))
 		leafOf(c, s2, s2, "alone", "")
@@ -140,13 +146,18 @@ func TestSecondaryAuthority(t *testing.T) {
 		c.Must(c.Kill(s2), c.Start(s1))
 		rotate(c, s1, "")
 		waits := func() bool { return s1.Store.CA().Roots.Roots[1].RetireAt.IsZero() }
-		before := waits()
+		c.Consistently(rotationTime, "while dc2 is down", func() error {
+			if !waits() {
+				return errors.New("the former root does not wait for it")
+			}
+			return nil
+		})
 		succeed(c, "forget", func() error {
 			_, err := rpc.Call(t.Context(), s1.Caller, rpc.ForgetDatacenter, &rpc.ForgetDatacenterRequest{Name: "dc2"})
 			return err
 		})
-		if !before || waits() {
-			t.Errorf("the former root waits for dc2: %t before it is forgotten, %t after", before, waits())
+		if waits() {
+			t.Error("the former root waits for dc2 after it was forgotten")
 		}
 	})
 }
@@ -165,12 +176,18 @@ func TestAutoEncrypt(t *testing.T) {
 		caFile := harness.Write(t, filepath.Join(c.Dir, "ca.pem"), string(pair.Cert))
 		common := fmt.Sprintf(`-hcl=tls { defaults { ca_file = %q verify_incoming = true } } acl { enabled = true default_policy = "deny" }`, caFile)
 		s1 := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1, Flags: []string{common, fmt.Sprintf(
-			`-hcl=auto_encrypt { allow_tls = true } tls { defaults { cert_file = %q key_file = %q } } acl { tokens { initial_management = %q } } connect { ca_config { root_cert = %q private_key = %q } }`,
+			`-hcl=auto_encrypt { allow_tls = true } tls { defaults { cert_file = %q key_file = %q } }
+			acl { tokens { initial_management = %q } } connect { ca_config { root_cert = %q private_key = %q } }`,
 			c.Dir+"/cert.pem", c.Dir+"/key.pem", secret, pair.Cert, pair.Key)}})
 		c1 := c.Add(lab.Spec{Key: "c1", Join: []string{"s1"}, Flags: []string{common, `-hcl=auto_encrypt { tls = true }`}})
 		c.Must(c.Start(c1), c.Start(s1))
-		time.Sleep(30 * time.Second)
-		if c1.Leaves.Agent() != nil || !strings.Contains(fmt.Sprint(c1.Leaves.Lifetimes()), "node:write") {
+		c.Consistently(30*time.Second, "without a token", func() error {
+			if c1.Leaves.Agent() != nil {
+				return errors.New("the agent has got a certificate")
+			}
+			return nil
+		})
+		if !strings.Contains(fmt.Sprint(c1.Leaves.Lifetimes()), "node:write") {
 			t.Fatalf("without a token: %v", c1.Leaves.Lifetimes())
 		}
 		c1.Args = append(c1.Args, fmt.Sprintf(`-hcl=acl { tokens { agent = %q } }`, secret))
@@ -210,15 +227,18 @@ func TestAutoEncrypt(t *testing.T) {
 		}
 
 		rotate(c, c1, secret)
-		if c1.Leaves.Agent() == agent {
-			t.Error("the agent's certificate was not renewed after a rotation")
-		}
+		c.Eventually(rotationTime, "the agent follows the rotation", func() error {
+			if c1.Leaves.Agent() == agent {
+				return errors.New("it has its former certificate")
+			}
+			return nil
+		})
 		c1.Args = append(c1.Args, `-hcl=auto_encrypt { dns_san = ["c1.example.net"] }`)
 		c.Must(c.Stop(c1), c.Start(c1))
 		succeed(c, "a new name", func() error { return c1.Leaves.Agent().TLS.Leaf.VerifyHostname("c1.example.net") })
 
 		c.Must(c.Stop(c1), c.Stop(s1))
-		time.Sleep(4 * 24 * time.Hour)
+		time.Sleep(4 * 24 * time.Hour) // the agent's certificate expires
 		c.Must(c.Start(s1), c.Start(c1))
 		leafOf(c, c1, s1, "after-expiry", secret)
 
@@ -231,28 +251,36 @@ func TestAutoEncrypt(t *testing.T) {
 
 // TestLeafRightsWithoutServers checks who gets a saved leaf from an agent that cannot look up tokens.
 func TestLeafRightsWithoutServers(t *testing.T) {
-	server := lab.LaunchWithACLs(t, harness.Loopback(t), "-node=s")
-	web, other := server.NewToken(t, "web", `service "web" { policy = "write" }`).SecretID,
-		server.NewToken(t, "db", `service "db" { policy = "write" }`).SecretID
-	args := []string{"-node=c", "-data-dir=" + t.TempDir(), `-hcl=acl { enabled = true default_policy = "deny" } performance { rpc_hold_timeout = "300ms" }`}
-	gets := func(n *lab.Real, token string) bool {
-		_, _, err := n.Client.Agent().ConnectCALeaf("web", &api.QueryOptions{Token: token})
-		return err == nil
-	}
-	client := lab.Launch(t, harness.Loopback(t), "", append(args, "-retry-join="+server.Addr)...)
-	harness.Await(t, "a leaf", func() bool { return gets(client, web) })
-	if err := errors.Join(client.Close(), server.Close()); err != nil {
-		t.Fatal(err)
-	}
-	for policy, want := range map[string]bool{"extend-cache": true, "deny": false} {
-		n := lab.Launch(t, harness.Loopback(t), "", append(args, fmt.Sprintf(`-hcl=acl { down_policy = %q }`, policy))...)
-		if own, strangers := gets(n, web), gets(n, other) || gets(n, ""); own != want || strangers {
-			t.Errorf("down_policy %s: its token gets the leaf: %t, others do: %t", policy, own, strangers)
+	t.Parallel()
+	lab.Bubble(t, func(t *testing.T) {
+		c := lab.NewCluster(t)
+		server := c.Add(lab.Spec{Key: "s", Server: true, Expect: 1, Flags: []string{"-hcl", lab.RootedIn}})
+		c.Up("s")
+		root := server.API(lab.RootToken)
+		c.Eventually(10*time.Second, "the first token", func() error {
+			_, _, err := root.Client.ACL().TokenReadSelf(nil)
+			return err
+		})
+		web := root.NewToken(t, "web", `service "web" { policy = "write" }`).SecretID
+		other := root.NewToken(t, "db", `service "db" { policy = "write" }`).SecretID
+		client := c.Add(lab.Spec{Key: "c", Join: []string{"s"}, Flags: []string{"-hcl", lab.DenyAll}})
+		get := func(token string) error {
+			_, _, err := client.API(token).Client.Agent().ConnectCALeaf("web", nil)
+			return err
 		}
-		if err := n.Close(); err != nil {
-			t.Fatal(err)
+		c.Up("c")
+		c.Eventually(10*time.Second, "a leaf", func() error { return get(web) })
+		c.Must(c.Stop(client), c.Stop(server))
+		for policy, want := range map[string]bool{"extend-cache": true, "deny": false} {
+			client.Args = []string{"-hcl", lab.DenyAll, "-hcl", fmt.Sprintf(`acl { down_policy = %q }`, policy)}
+			c.Up("c")
+			own, strangers := get(web) == nil, get(other) == nil || get("") == nil
+			if own != want || strangers {
+				t.Errorf("down_policy %s: its token gets the leaf: %t, others do: %t", policy, own, strangers)
+			}
+			c.Must(c.Stop(client))
 		}
-	}
+	})
 }
 
 // TestDropFormerRoots checks the wiring from the operation to the agents of two datacenters.
@@ -261,24 +289,29 @@ func TestDropFormerRoots(t *testing.T) {
 	lab.Bubble(t, func(t *testing.T) {
 		c := lab.NewCluster(t)
 		s1 := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1})
-		s2 := c.Add(lab.Spec{Key: "s2", Server: true, Expect: 1, Flags: []string{"-datacenter=dc2", `-hcl=primary_datacenter = "dc1"`, "-retry-join-wan=" + s1.IP}})
+		s2 := c.Add(lab.Spec{Key: "s2", Server: true, Expect: 1, Flags: []string{
+			"-datacenter=dc2", `-hcl=primary_datacenter = "dc1"`, "-retry-join-wan=" + s1.IP,
+		}})
 		c.Must(c.Start(s1), c.Start(s2))
 		former := []*leaf.Leaf{leafOf(c, s1, s1, "web", ""), leafOf(c, s2, s1, "db", "")}
 		config := ca.Config{Provider: ca.Consul, Config: map[string]any{"RootGeneration": 1}}
 		_, err := rpc.Call(t.Context(), s1.Caller, rpc.CADropRoots, &rpc.CAConfigRequest{Config: config})
 		c.Must(err)
-		time.Sleep(900 * time.Millisecond) // no leaf is renewed yet, so the roots must have come by themselves
-		for _, n := range []*lab.Node{s1, s2} {
-			roots, err := n.Leaves.Roots(t.Context(), 0)
-			c.Must(err)
-			for _, l := range former {
-				chain, err := ca.ParseChain(l.CertPEM)
+		// No leaf is renewed by this deadline, so the roots must come by themselves.
+		c.Eventually(900*time.Millisecond, "the agents drop the former root", func() error {
+			for _, n := range []*lab.Node{s1, s2} {
+				roots, err := n.Leaves.Roots(t.Context(), 0)
 				c.Must(err)
-				if ca.Verify(chain, roots.Pool, time.Now()) == nil {
-					t.Errorf("%s accepts the former leaf of %s", n.Key, l.ID.Service)
+				for _, l := range former {
+					chain, err := ca.ParseChain(l.CertPEM)
+					c.Must(err)
+					if ca.Verify(chain, roots.Pool, time.Now()) == nil {
+						return fmt.Errorf("%s accepts the former leaf of %s", n.Key, l.ID.Service)
+					}
 				}
 			}
-		}
+			return nil
+		})
 		leafOf(c, s1, s2, "web", "")
 		leafOf(c, s2, s1, "db", "")
 	})

@@ -3,7 +3,6 @@ package cluster_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"consul.internal/rpc"
 	"consul.internal/test/lab"
@@ -19,15 +18,9 @@ func TestKeyringAfterDeath(t *testing.T) {
 		c.Add(lab.Spec{Key: "s1", Server: true, Bootstrap: true, Flags: key})
 		dead := c.Add(lab.Spec{Key: "dead", Server: true, Join: []string{"s1"}, Flags: key})
 		client := c.Add(lab.Spec{Key: "c1", Join: []string{"s1"}, Flags: key})
-		for _, name := range c.Order {
-			if err := c.Start(c.Nodes[name]); err != nil {
-				t.Fatal(err)
-			}
-		}
-		time.Sleep(5 * time.Second)
-		if err := c.Kill(dead); err != nil {
-			t.Fatal(err)
-		}
+		c.Up(c.Order...)
+		c.Settle()
+		c.Must(c.Kill(dead))
 		out, err := rpc.Call(t.Context(), client.Caller, rpc.PoolKeyring, &rpc.KeyringRequest{Op: rpc.KeyringList})
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -19,7 +20,7 @@ func TestLeaveFromBeforeReboot(t *testing.T) {
 			k.Must(k.Start(k.Nodes[key]))
 		}
 		k.Must(register(client, "web", 80))
-		time.Sleep(10 * time.Second)
+		k.Settle()
 
 		k.Must(k.Leave(client))
 		k.Must(k.Stop(server))
@@ -29,17 +30,19 @@ func TestLeaveFromBeforeReboot(t *testing.T) {
 		}
 		k.Must(k.Start(server))
 		k.Must(k.Start(client))
-		if !k.Await(10*time.Second, func() bool { return k.hasWeb("c1") }) {
-			t.Fatal("the service has not returned")
+		registered := func() error {
+			if !k.hasWeb("c1") {
+				return errors.New("the catalog lacks the service of c1")
+			}
+			return nil
 		}
-		time.Sleep(3 * time.Second)
+		k.Eventually(10*time.Second, "after the reboot", registered)
+		k.Consistently(3*time.Second, "until the broadcasts of the join have ended", registered)
 
 		k.Net.HealAll()
 		_, err := server.Pools.LAN().Join(t.Context(), []string{witness.IP})
 		k.Must(err)
-		if k.Await(time.Minute, func() bool { return !k.hasWeb("c1") }) {
-			t.Error("the service of the running client agent has left the catalog")
-		}
+		k.Consistently(time.Minute, "after the news of the leave", registered)
 		if found := server.Logs.FilterMessage("deregistering member").All(); len(found) > 0 {
 			t.Errorf("the server has logged %v", found)
 		}

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -16,17 +17,20 @@ func TestAgentWithTakenName(t *testing.T) {
 		n := k.Add(lab.Spec{Key: "second", Join: []string{"s1", "s2", "s3"}})
 		k.Must(k.Start(n))
 		k.Must(register(n, "web", 81))
-		time.Sleep(30 * time.Second)
+		k.Settle()
 		k.Must(k.Stop(n))
 		n.Name = "c1"
 		k.Must(k.Start(n))
-		changed := func() bool {
+		k.Consistently(30*time.Second, "the first agent keeps its node", func() error {
 			_, _, services := k.elected().Store.State().NodeServices(nil, "c1")
-			return len(services) != 1 || services[0].Port != 80
-		}
-		if k.Await(30*time.Second, changed) {
-			t.Fatal("the second agent has written into the node of the first")
-		}
+			if len(services) != 1 {
+				return fmt.Errorf("it has %d services, want one", len(services))
+			}
+			if got := services[0].Port; got != 80 {
+				return fmt.Errorf("its service has the port %d, want 80", got)
+			}
+			return nil
+		})
 		before, _ := k.elected().Store.State().Node("c1")
 		k.Must(k.Leave(n))
 		if after, _ := k.elected().Store.State().Node("c1"); after != before {
@@ -46,20 +50,18 @@ func TestNameInOtherCase(t *testing.T) {
 		n := k.Add(lab.Spec{Key: "second", Join: []string{"s1", "s2", "s3"}})
 		n.Name = "C1"
 		k.Must(k.Start(n))
-		replaced := func() bool {
-			now, _ := st.State().Node("c1")
-			return now == nil || now.CreateIndex != first.CreateIndex || now.ID != first.ID
-		}
-		if k.Await(time.Minute, replaced) {
-			t.Fatal("the node of the first agent was replaced")
-		}
+		k.Consistently(time.Minute, "the first agent keeps its node", func() error {
+			if now, _ := st.State().Node("c1"); now == nil || now.CreateIndex != first.CreateIndex || now.ID != first.ID {
+				return fmt.Errorf("got %+v, want %+v", now, first)
+			}
+			return nil
+		})
 		k.Must(k.Stop(k.Nodes["c1"]))
-		taken := func() bool {
-			now, _ := st.State().Node("c1")
-			return now != nil && now.Name == "C1"
-		}
-		if !k.Await(time.Minute, taken) {
-			t.Error("the second agent has not got the name after the first has stopped")
-		}
+		k.Eventually(time.Minute, "the second agent gets the name", func() error {
+			if now, _ := st.State().Node("c1"); now == nil || now.Name != "C1" {
+				return fmt.Errorf("got %+v, want the node C1", now)
+			}
+			return nil
+		})
 	})
 }

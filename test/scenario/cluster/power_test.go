@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -31,29 +32,16 @@ func TestPowerCutWhileForming(t *testing.T) {
 				}
 				c.Add(d)
 			}
-			up := func() {
-				for _, key := range keys {
-					if err := c.Start(c.Nodes[key]); err != nil {
-						t.Fatal(err)
-					}
-				}
-			}
-			up()
+			c.Up(keys...)
 			w := writeNodes(c, c.Nodes["s2"], 1)
 			time.Sleep(cut)
-			for _, key := range keys {
-				if err := c.Kill(c.Nodes[key]); err != nil {
-					t.Fatal(err)
-				}
-			}
+			c.Down(keys...)
 			w.halt()
-			time.Sleep(cut % (300 * time.Millisecond))
-			up()
+			time.Sleep(cut % (300 * time.Millisecond)) // the length of the outage
+			c.Up(keys...)
 			began := time.Now()
-			if !c.Await(15*time.Second, func() bool { return c.Leader() != nil }) {
-				t.Errorf("cut after %v: no leader within 15 s", cut)
-				return
-			}
+			what := fmt.Sprint("cut after ", cut)
+			c.Eventually(15*time.Second, what, hasLeader(c))
 			worst = max(worst, time.Since(began))
 			if ids := c.ClusterIDs(); len(ids) != 1 {
 				t.Errorf("cut after %v: cluster IDs %v", cut, ids)
@@ -62,11 +50,7 @@ func TestPowerCutWhileForming(t *testing.T) {
 				t.Errorf("cut after %v: %v", cut, err)
 			}
 			for _, n := range c.Running(true) {
-				for _, name := range append(w.acked, "after") {
-					if !c.Await(5*time.Second, func() bool { _, ok := n.Store.State().Node(name); return ok }) {
-						t.Errorf("cut after %v: %s lacks %s", cut, n.Key, name)
-					}
-				}
+				c.Eventually(5*time.Second, what, storesNodes(n, w.acked...), storesNodes(n, "after"))
 			}
 			if same(c) != "s1 s2 s3 hold the same" {
 				t.Errorf("cut after %v: the servers differ", cut)

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -17,11 +18,10 @@ server s3 join=s1
 start s1 s2 s3
 await 8s peers s1 == s1 voter | s2 voter | s3 voter
 kill s3
-advance 20s
-await 1s peers s1 == s1 voter | s2 voter | s3 voter
+hold 20s peers s1 == s1 voter | s2 voter | s3 voter
 ----
 await 8s peers s1: within 8s
-await 1s peers s1: within 1s
+hold 20s peers s1: for 20s
 `
 	lab.Bubble(t, func(t *testing.T) {
 		if got := (&script{c: lab.NewCluster(t)}).play(text); got != text {
@@ -37,16 +37,18 @@ func TestReturningServerCatchesUp(t *testing.T) {
 	lab.Bubble(t, func(t *testing.T) {
 		c := lab.NewCluster(t)
 		s := &script{c: c}
-		s.play("server s1 expect=3 join=s1\nserver s2 join=s1\nserver s3 join=s1\nstart s1 s2 s3\nadvance 20s\n----\n")
+		s.play("server s1 expect=3 join=s1\nserver s2 join=s1\nserver s3 join=s1\nstart s1 s2 s3\nsettle\n----\n")
 		for _, down := range []string{"23s", "27s"} {
 			s.play("kill s3\nadvance " + down + "\nregister s1 web" + down + " 80\nstart s3\n----\n")
 			want := c.Leader().Store.Index()
-			time.Sleep(time.Second)
-			for _, n := range c.Running(true) {
-				if got := n.Store.Index(); got < want {
-					t.Errorf("down for %s: %s is at index %d, the leader was at %d", down, n.Name, got, want)
+			c.Eventually(time.Second, "down for "+down, func() error {
+				for _, n := range c.Running(true) {
+					if got := n.Store.Index(); got < want {
+						return fmt.Errorf("%s is at index %d, the leader was at %d", n.Name, got, want)
+					}
 				}
-			}
+				return nil
+			})
 		}
 	})
 }

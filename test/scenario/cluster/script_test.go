@@ -165,7 +165,8 @@ func (s *script) say(line string) []string {
 //	cut A B | cutoneway A B | isolate A | heal | loss 30% | delay 100ms
 //	block PORT NAME...              drop what arrives at this port of the machines, until heal
 //	freeze|thaw NAME                SIGSTOP and SIGCONT
-//	advance 10s
+//	settle                          wait for the fixed point of a healthy cluster
+//	advance 10s                     let an outage, a workload or a timer run
 //	await 15s COMMAND == ANSWER     poll until COMMAND says ANSWER ("|" between lines)
 //	hold 60s COMMAND == ANSWER      the same, but COMMAND must always say ANSWER
 //	lead NAME                       transfer the leadership to it
@@ -201,6 +202,9 @@ func (s *script) run(f []string) ([]string, error) {
 		return nil, nil
 	case "thaw":
 		c.Net.Host(c.Nodes[f[1]].IP).Thaw()
+		return nil, nil
+	case "settle":
+		c.Settle()
 		return nil, nil
 	case "advance":
 		d, err := time.ParseDuration(f[1])
@@ -248,7 +252,7 @@ func (s *script) at(n *lab.Node, f []string) ([]string, error) {
 		n.AnnounceRestart(c.T.Context())
 		return nil, nil
 	case "members":
-		return members(c, n), nil
+		return members(n), nil
 	case "alive":
 		return []string{strconv.Itoa(alive(n))}, nil
 	case "peers":
@@ -369,7 +373,6 @@ func (s *script) each(f []string) ([]string, error) {
 		case "isolate":
 			c.Net.Isolate(n.IP)
 		case "wipe":
-			n.AwaitExit()
 			err = os.RemoveAll(n.Dir())
 			if id, ok := strings.CutPrefix(f[len(f)-1], "id="); ok {
 				n.ID = fmt.Sprintf("00000000-0000-4000-8000-%012s", id)
@@ -525,18 +528,9 @@ func (s *script) written(gap string) ([]string, error) {
 func (s *script) kept() []string {
 	var out []string
 	for _, n := range s.c.Running(true) {
-		lost := 0
-		s.c.Await(10*time.Second, func() bool {
-			lost = 0
-			for _, name := range s.acked {
-				if _, ok := n.Store.State().Node(name); !ok {
-					lost++
-				}
-			}
-			return lost == 0
-		})
-		if lost > 0 {
-			out = append(out, fmt.Sprintf("%s lacks %d acknowledged writes", n.Key, lost))
+		stored := storesNodes(n, s.acked...)
+		if !s.c.Await(10*time.Second, func() bool { return stored() == nil }) {
+			out = append(out, fmt.Sprint(stored()))
 		}
 	}
 	if len(out) == 0 && len(s.acked) > 0 {

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -29,25 +30,21 @@ func newSessionCluster(t *testing.T) *sessionCluster {
 		k.Add(lab.Spec{Key: key, Server: true, Expect: 3, Join: servers})
 	}
 	k.at = k.Add(lab.Spec{Key: "c1", Join: servers})
-	for _, key := range k.Order {
-		if err := k.Start(k.Nodes[key]); err != nil {
-			t.Fatal(err)
-		}
-	}
-	k.elected()
-	if !k.Await(time.Minute, func() bool { _, ok := k.Leader().Store.State().Node("c1"); return ok }) {
-		t.Fatal("the client is not in the catalog")
-	}
+	k.Up(k.Order...)
+	k.Settle()
 	return k
 }
 
 // elected waits for a leader and returns it.
-func (k *sessionCluster) elected() *lab.Node {
+func (k *sessionCluster) elected() (leader *lab.Node) {
 	k.T.Helper()
-	if !k.Await(30*time.Second, func() bool { return k.Leader() != nil }) {
-		k.T.Fatal("no leader")
-	}
-	return k.Leader()
+	k.Eventually(lab.Recovery, "an election", func() error {
+		if leader = k.Leader(); leader == nil {
+			return errors.New("no server leads")
+		}
+		return nil
+	})
+	return leader
 }
 
 func (k *sessionCluster) session(ttl string, delay time.Duration) string {
@@ -61,20 +58,21 @@ func (k *sessionCluster) session(ttl string, delay time.Duration) string {
 	return out.ID
 }
 
-// exists reports whether a session exists. It repeats the read until a leader has
-// answered.
-func (k *sessionCluster) exists(id string) bool {
-	k.T.Helper()
-	var there bool
-	if !k.Await(30*time.Second, func() bool {
-		in := &rpc.SessionGetRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Consistent}, ID: id}
-		out, err := rpc.Call(k.T.Context(), k.at.Caller, rpc.SessionGet, in)
-		there = err == nil && len(out.Sessions) == 1
-		return err == nil
-	}) {
-		k.T.Fatal("no answer")
+// sessionExists holds if a session exists, or does not. It repeats the read until a leader has answered.
+func (k *sessionCluster) sessionExists(id string, want bool) lab.Look {
+	return func() error {
+		var got bool
+		k.Eventually(lab.Recovery, "a consistent read", func() error {
+			in := &rpc.SessionGetRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Consistent}, ID: id}
+			out, err := rpc.Call(k.T.Context(), k.at.Caller, rpc.SessionGet, in)
+			got = err == nil && len(out.Sessions) == 1
+			return err
+		})
+		if got != want {
+			return fmt.Errorf("the session exists: %t, want %t", got, want)
+		}
+		return nil
 	}
-	return there
 }
 
 func (k *sessionCluster) renew(id string) {
@@ -93,6 +91,16 @@ func (k *sessionCluster) lock(key, session string) bool {
 		KeyOp: kv.KeyOp{Verb: kv.Lock, Key: key, Session: session},
 	})
 	return err == nil && out.Done
+}
+
+// acquires is lock as a Look.
+func (k *sessionCluster) acquires(key, session string) lab.Look {
+	return func() error {
+		if !k.lock(key, session) {
+			return fmt.Errorf("the session cannot lock %q", key)
+		}
+		return nil
+	}
 }
 
 // leaderLosses are the ways to lose a leader. A majority of the servers runs after each.
@@ -118,7 +126,7 @@ var leaderLosses = []struct {
 		for _, n := range servers {
 			k.Must(k.Kill(n))
 		}
-		time.Sleep(2 * time.Second)
+		time.Sleep(2 * time.Second) // the length of the outage
 		for _, n := range servers {
 			k.Must(k.Start(n))
 		}
@@ -145,29 +153,24 @@ func TestSessionOverLeaders(t *testing.T) {
 				lab.Bubble(t, func(t *testing.T) {
 					k := newSessionCluster(t)
 					id := k.session(sessionTTL.String(), 0)
-					time.Sleep(8 * time.Second)
+					time.Sleep(8 * time.Second) // most of the TTL
 					k.renew(id)
 					renewed := time.Now()
 					time.Sleep(after)
 					upset.do(k)
 					k.elected()
-					took := time.Since(renewed) - after
 					// A new leader does not know the renewals, so the whole time begins
 					// again.
 					const whole = kv.TTLFactor * sessionTTL
 					lost := renewed.Add(after)
-					for k.exists(id) {
-						if time.Since(lost) > whole+took+5*time.Second {
-							t.Fatalf("the session still exists %v after the leader was lost", time.Since(lost))
-						}
-						time.Sleep(100 * time.Millisecond)
-					}
+					k.Eventually(whole+5*time.Second, "the session ends", k.sessionExists(id, false))
 					if lasted := time.Since(renewed); lasted < whole {
 						t.Errorf("the session ended %v after its renewal, want at least %v", lasted, whole)
 					}
 					// A leader that is stopped still leads for a moment.
 					if lasted := time.Since(lost); lasted < whole && upset.name != "stop" {
-						t.Errorf("the session ended %v after the leader was lost, which was %v after its renewal; want at least %v", lasted, after, whole)
+						t.Errorf("the session ended %v after the leader was lost, which was %v after its renewal; want at least %v",
+							lasted, after, whole)
 					}
 				})
 			})
@@ -223,12 +226,7 @@ func TestLockDelayOverLeaders(t *testing.T) {
 						t.Fatal("locked before the leader was lost")
 					}
 					upset.do(k)
-					for !k.lock("held", theirs) {
-						if time.Since(began) > after+delay+30*time.Second {
-							t.Fatalf("still not locked %v after the session ended", time.Since(began))
-						}
-						time.Sleep(100 * time.Millisecond)
-					}
+					k.Eventually(after+delay+lab.Recovery-time.Since(began), "the lock delay ends", k.acquires("held", theirs))
 					if took := time.Since(began); took < delay {
 						t.Errorf("locked %v after the session ended, in spite of a delay of %v", took, delay)
 					}

@@ -114,7 +114,7 @@ func TestChangesAreSeenOverLeaders(t *testing.T) {
 				done := make(chan struct{})
 				go func() {
 					defer close(done)
-					time.Sleep(50 * time.Millisecond)
+					time.Sleep(50 * time.Millisecond) // in the midst of the changes
 					upset.do(k)
 				}()
 				for i := range 50 {
@@ -137,7 +137,7 @@ func TestChangesWithoutServers(t *testing.T) {
 		for _, n := range servers {
 			k.Must(k.Kill(n))
 		}
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // the registrations begin a second into the outage
 		for i := range 10 {
 			begun := time.Now()
 			k.Must(register(k.at, fmt.Sprintf("s%d", i), 80))
@@ -145,15 +145,16 @@ func TestChangesWithoutServers(t *testing.T) {
 				t.Errorf("registration %d took %v", i, took)
 			}
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the rest of the outage
 		for _, n := range servers {
 			k.Must(k.Start(n))
 		}
 		k.elected()
-		time.Sleep(time.Second)
-		_, _, services := k.elected().Store.State().NodeServices(nil, k.at.Name)
-		if len(services) != 10 {
-			t.Errorf("%d of 10 services in the catalog", len(services))
-		}
+		k.Eventually(time.Second, "the agent synchronises", func() error {
+			if _, _, services := k.elected().Store.State().NodeServices(nil, k.at.Name); len(services) != 10 {
+				return fmt.Errorf("%d of 10 services are in the catalog", len(services))
+			}
+			return nil
+		})
 	})
 }

@@ -54,12 +54,19 @@ func TestLossKillsNobody(t *testing.T) {
 			}
 			return len(out.Checks)
 		}
-		if !c.Await(30*time.Second, func() bool { return c.Leader() != nil && passing() == *lossyNodes }) {
-			t.Fatalf("%d of %d nodes in the catalog", passing(), *lossyNodes)
-		}
+		c.Eventually(30*time.Second, "the cluster forms", func() error {
+			if err := hasLeader(c)(); err != nil {
+				return err
+			}
+			if got := passing(); got != *lossyNodes {
+				return fmt.Errorf("%d of %d nodes are in the catalog", got, *lossyNodes)
+			}
+			return nil
+		})
 		c.Rule.Loss = 0.1
 		c.Net.SetDefault(c.Rule)
 		suspected, length := 0, harness.Size(2*time.Minute, 10*time.Minute)
+		// Consistently would look too seldom for a node that is critical only for a moment.
 		for began := time.Now(); time.Since(began) < length; time.Sleep(100 * time.Millisecond) {
 			if names := critical(); len(names) > 0 {
 				t.Fatalf("after %v: critical: %v", time.Since(began), names)
@@ -73,9 +80,12 @@ func TestLossKillsNobody(t *testing.T) {
 		if err := c.Kill(victim); err != nil {
 			t.Fatal(err)
 		}
-		if !c.Await(15*time.Second, func() bool { return len(critical()) == 1 }) {
-			t.Error("the failure of a node was not detected within 15 s")
-		}
+		c.Eventually(15*time.Second, "a failure is detected", func() error {
+			if got := critical(); len(got) != 1 {
+				return fmt.Errorf("the critical nodes are %q, want only %s", got, victim.Name)
+			}
+			return nil
+		})
 		t.Logf("%d nodes: gossip had a failed member in %d of %d samples; a real failure was in the catalog after %v",
 			*lossyNodes, suspected, length/(100*time.Millisecond), time.Since(began))
 	})
