@@ -75,7 +75,9 @@ func TestEnrolmentRefusesStrangers(t *testing.T) {
 		f.Enrol("a", trust.Client, "fra")
 		own, code := f.Identity("a"), f.Invite("fra1", rpc.InviteRequest{})
 		for _, token := range append(own.Secrets().All(), "") {
-			for line, body := range map[string]string{"invite": `{"Node": "a"}`, "cancel/" + code.ID(): "", "revoke": `{"Node": "a"}`, "replace-root": ""} {
+			for line, body := range map[string]string{
+				"invite": `{"Node": "a"}`, "cancel/" + code.ID(): "", "revoke": `{"Node": "a"}`, "replace-root": "",
+			} {
 				_, err := f.Request("a", token, "PUT /v1/enrolment/"+line, body)
 				f.WantRefusal(err, "lacks permission")
 			}

@@ -22,7 +22,9 @@ func TestStatusOfRefusedService(t *testing.T) {
 		n.Args = append(n.Args, "-hcl", `service { name = "db" }`)
 		harness.Must(f.T, f.Kill(n), f.Start(n))
 		f.WantWeb("app1", "app1", "fra")
-		for _, path := range []string{situation.NamePath + "db", situation.NamePath + "DB.service.consul", "/v1/internal/dns/explain/db.service.consul"} {
+		for _, path := range []string{
+			situation.NamePath + "db", situation.NamePath + "DB.service.consul", "/v1/internal/dns/explain/db.service.consul",
+		} {
 			if body := f.Insist("app1", "GET "+path, ""); !strings.Contains(body, allow) || strings.Contains(body, "spelling") ||
 				strings.Contains(body, "No such service") {
 				f.T.Errorf("%s does not name the refusal as the cause: %s", path, body)
