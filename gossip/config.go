@@ -63,7 +63,7 @@ type Config struct {
 	Timers           Timers
 	Encryption       Encryption
 	SnapshotPath     string // optional file that persists the known members across restarts
-	FailedPath       string // optional file that persists the failed members while no other member is alive
+	ContactsPath     string // optional file with members to rejoin that the snapshot may lack
 	RejoinAfterLeave bool   // rejoin the snapshot's members even after a graceful leave
 	// ReconnectTimeout is the time after which a failed member is forgotten, unless the member overrides it with TagReconnect.
 	ReconnectTimeout time.Duration

@@ -296,7 +296,7 @@ func (p *Pool) Local() Member {
 // Advertised returns the address that other members use.
 func (p *Pool) Advertised() netip.AddrPort { return p.transport.advertise }
 
-// Previous returns the member addresses that were read from SnapshotPath and FailedPath at startup.
+// Previous returns the member addresses that were read from SnapshotPath and ContactsPath at startup.
 func (p *Pool) Previous() []netip.AddrPort { return p.previous }
 
 // SetTags replaces this member's tags, and waits until the message is sent.

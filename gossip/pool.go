@@ -70,7 +70,7 @@ type Pool struct {
 	transport *transport
 	keys      *keyring
 	previous  []netip.AddrPort
-	failed    failedFile
+	contacts  contactsFile
 
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
@@ -116,7 +116,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		joining: make(chan struct{}, 1), changed: make(chan struct{}, 1), queried: make(chan struct{}, 1),
 		requests: make(chan *serf.Query, maxRequests), handlers: deps.Requests,
 		tagging: make(chan struct{}, 1), erased: make(chan Event), leaves: make(chan struct{}, 1),
-		failed: failedFile{path: cfg.FailedPath, due: make(chan struct{}, 1)},
+		contacts: contactsFile{path: cfg.ContactsPath, due: make(chan struct{}, 1)},
 	}
 	p.filter = newMemberFilter(cfg, deps.Check, deps.Logger)
 	p.filter.receivesReports, p.filter.admit, p.filter.displaces = deps.ReceivesReports, deps.Admit, deps.Displaces
@@ -147,12 +147,12 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	if p.previous, err = prepareSnapshot(p.cfg.SnapshotPath, p.cfg.RejoinAfterLeave); err != nil {
 		return err
 	}
-	failed, unread := p.failed.load()
+	contacts, unread := p.contacts.load()
 	if unread != nil {
-		p.log.Warn(`serf: could not read the failed members from before the restart; this agent may need retry_join or "consul join"`,
-			zap.String("file", p.cfg.FailedPath), zap.Error(unread))
+		p.log.Warn(`serf: could not read the members from before the restart; this agent may need retry_join or "consul join"`,
+			zap.String("file", p.cfg.ContactsPath), zap.Error(unread))
 	}
-	p.previous = append(p.previous, failed...)
+	p.previous = append(p.previous, contacts...)
 	if p.transport, err = newTransport(ctx, p.network, p.cfg); err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (p *Pool) Open(ctx context.Context) (err error) {
 	p.tasks.Go(p.serveRequests)
 	p.tasks.Go(p.watchLeaving)
 	p.tasks.Go(p.defendAddress)
-	p.tasks.Go(p.keepFailed)
+	p.tasks.Go(p.keepContacts)
 	p.tasks.Go(func() { p.queue.deliver(p.ctx) })
 	return nil
 }
@@ -322,7 +322,7 @@ func (p *Pool) announce(announced map[string]Status, e Event) {
 		notify.Signal(p.leaves)
 	}
 	if e.Kind != User && e.Member.Name != p.cfg.Name {
-		notify.Signal(p.failed.due)
+		notify.Signal(p.contacts.due)
 	}
 	if e.Kind != User {
 		notify.Signal(p.changed)

@@ -41,7 +41,7 @@ func (c Config) gossip() gossip.Config {
 	g := c.Gossip
 	g.Name, g.NodeID, g.Label, g.Tags = c.Identity.Name, c.Identity.ID, label, c.Identity.Tags()
 	if g.SnapshotPath != "" {
-		g.FailedPath = g.SnapshotPath + ".failed"
+		g.ContactsPath = g.SnapshotPath + ".failed" // earlier releases read and write this name
 	}
 	return g
 }

@@ -287,8 +287,8 @@ func TestMoveAfterCut(t *testing.T) {
 				if !allAlive(c.want, server, client)() {
 					t.Errorf("the server lists %d live members and the client agent %d, want %d", alive(server), alive(client), c.want)
 				}
-				if _, err := os.Stat(cfg.gossip().FailedPath); !errors.Is(err, os.ErrNotExist) {
-					t.Errorf("the file of failed members is left: %v", err)
+				if _, err := os.Stat(cfg.gossip().ContactsPath); errors.Is(err, os.ErrNotExist) != (c.want == 1) {
+					t.Errorf("the file of contacts gives %v, want it to exist only with another member", err)
 				}
 				closeAll(t, server, client)
 			})

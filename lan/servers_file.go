@@ -112,7 +112,7 @@ func (l *ServerList) Forget() error {
 	defer l.mu.Unlock()
 	path := l.file.path
 	l.file.path = ""
-	err := l.pool.ForgetFailed()
+	err := l.pool.ForgetContacts()
 	if path == "" {
 		return err
 	}
