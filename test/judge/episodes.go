@@ -78,11 +78,12 @@ func (w *world) flap() {
 	}
 }
 
-// blockGossip drops the gossip of a datacenter at its servers.
+// blockGossip drops the gossip of a datacenter at its servers. Its agents still reach them, and so stay in the answers.
 func (w *world) blockGossip() {
-	dc := w.anyDatacenter()
+	dc, since := w.anyDatacenter(), w.now()
 	end := w.cutPort(sides{w.all(dc), w.servers(dc)}, lanPort)
 	w.sleep(14, 18)
+	w.checkStayed(dc, since)
 	end()
 }
 

@@ -81,14 +81,21 @@ func (w *world) checkAllStay() {
 	since := w.now()
 	w.note("        all agents of %s have returned", w.focus)
 	time.Sleep(rumourLimit)
+	w.checkStayed(w.focus, since)
+}
+
+// checkStayed checks R5 for a time in which all agents of a datacenter have reached their leader. It reads every committed catalog, so
+// it finds a gap that is too short for a query to meet.
+func (w *world) checkStayed(dc model.Datacenter, since time.Duration) {
+	machines := w.all(dc)
 	w.mu.Lock()
-	catalogs := w.record.Catalogs[w.focus]
+	catalogs := w.record.Catalogs[dc]
 	w.mu.Unlock()
 	for _, c := range catalogs {
 		for _, m := range machines {
 			healthy := slices.ContainsFunc(c.Healthy[model.PresenceService], func(i model.Instance) bool { return i.Addr == m.Presence })
 			if c.At > since && !healthy {
-				w.abort(Promise(model.R5), "%s has returned and reaches its leader, but its service has left the answers at %s", m, model.Clock(c.At))
+				w.abort(Promise(model.R5), "%s reaches its leader, but its service has left the answers at %s", m, model.Clock(c.At))
 			}
 		}
 	}
