@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"consul.internal/agent/identity"
 	"consul.internal/model/trust"
@@ -97,6 +98,7 @@ func TestRootsServicesOutliveReplacedTokens(t *testing.T) {
 		f.Enrol("c", trust.Client, "fra")
 		replaceTokensAt(f, "fra1", "c")
 		rootGets(f, "c", `PUT /v1/agent/service/register {"ID": "second", "Name": "web"}`, http.StatusOK, "")
+		time.Sleep(11 * time.Minute) // until the former root is retired
 		replaceTokensAt(f, "fra1", "c")
 		rootGets(f, "c", "PUT /v1/agent/service/maintenance/second?enable=true", http.StatusOK, "")
 		wantText(f, "fra1", f.Root, "GET /v1/health/node/c", "_service_maintenance:second")
