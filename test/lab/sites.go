@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -94,6 +95,18 @@ func (s *Sites) onlyDials(dc, hub string, hubs map[string]string) {
 				s.Net.Cut(in.IP, out.IP)
 			}
 		}
+	}
+}
+
+// Each returns a Look that holds if look does for each agent. Spaces separate the keys.
+func (s *Sites) Each(keys string, look func(n *Node) error) Look {
+	return func() (all error) {
+		for key := range strings.FieldsSeq(keys) {
+			if err := look(s.Nodes[key]); err != nil {
+				all = errors.Join(all, fmt.Errorf("%s: %w", key, err))
+			}
+		}
+		return all
 	}
 }
 

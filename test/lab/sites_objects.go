@@ -22,10 +22,10 @@ import (
 func Insist[In, Out any](s *Sites, key string, m rpc.Method[In, Out], in *In) *Out {
 	s.T.Helper()
 	var out *Out
-	var err error
-	if !s.Await(time.Minute, func() bool { out, err = rpc.Call(s.T.Context(), s.Nodes[key].Caller, m, in); return err == nil }) {
-		s.T.Fatalf("%s at %s: %v", m.Name, key, err)
-	}
+	s.Eventually(time.Minute, fmt.Sprintf("%s at %s", m.Name, key), func() (err error) {
+		out, err = rpc.Call(s.T.Context(), s.Nodes[key].Caller, m, in)
+		return err
+	})
 	return out
 }
 

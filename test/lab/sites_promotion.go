@@ -2,7 +2,6 @@ package lab
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -29,8 +28,42 @@ func Promotable(key string) string {
 func WithPromotable(t *testing.T, keys string, hcl func(string) string, test func(s *Sites)) {
 	t.Parallel()
 	WithSites(t, keys, hcl, func(s *Sites) {
-		time.Sleep(10 * time.Second)
+		s.AwaitReplication()
 		test(s)
+	})
+}
+
+// AwaitReplication waits until each secondary copies every kind from its primary, and then settles. Settle alone can return while
+// a secondary pauses after an attempt that came before its join.
+func (s *Sites) AwaitReplication() {
+	s.T.Helper()
+	s.Eventually(10*time.Second, "the secondaries replicate", func() error {
+		for _, n := range s.Running(true) {
+			if !n.Store.IsLeader() || n.Primary() == n.Datacenter() {
+				continue
+			}
+			kinds := n.Operations.Replicator.Replications()
+			if len(kinds) == 0 {
+				return fmt.Errorf("%s has not begun", n.Key)
+			}
+			for _, kind := range kinds {
+				if !kind.Current {
+					return fmt.Errorf("a copy at %s is not current: %+v", n.Key, kind)
+				}
+			}
+		}
+		return nil
+	})
+	s.Settle()
+}
+
+// HasPrimary returns a Look at whether each of the agents has the primary.
+func (s *Sites) HasPrimary(keys, want string) Look {
+	return s.Each(keys, func(n *Node) error {
+		if got := n.Primary(); got != want {
+			return fmt.Errorf("the primary is %s, want %s", got, want)
+		}
+		return nil
 	})
 }
 
@@ -52,9 +85,5 @@ func (s *Sites) PromoteWith(key, secret string) *promotion.Outcome {
 // WantPrimary waits until each of the agents has the primary.
 func (s *Sites) WantPrimary(keys, want string) {
 	s.T.Helper()
-	for key := range strings.FieldsSeq(keys) {
-		if !s.Await(time.Minute, func() bool { return s.Nodes[key].Primary() == want }) {
-			s.T.Fatalf("%s has the primary %s, want %s", key, s.Nodes[key].Primary(), want)
-		}
-	}
+	s.Eventually(time.Minute, "the agents follow "+want, s.HasPrimary(keys, want))
 }
