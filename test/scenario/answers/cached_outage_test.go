@@ -2,6 +2,7 @@ package answers_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -72,13 +73,13 @@ func TestCachedReadsOutliveServers(t *testing.T) {
 			}
 		}
 		s.Revoke("1s1", deleted)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the cached tokens expire
 		if _, err := s.Nodes["1c1"].Guard.Principal(s.T.Context(), deleted.SecretID); err == nil {
 			t.Error("the deleted token is still valid")
 		}
 		s.Down("1s1")
 		for _, pause := range []time.Duration{5 * time.Second, 2 * time.Minute} {
-			time.Sleep(pause)
+			time.Sleep(pause) // the replies age
 			for route, read := range routes {
 				for _, token := range []string{own.SecretID, lab.RootToken} { // the second is the DNS token
 					began := time.Now()
@@ -109,20 +110,20 @@ func TestCachedReadsOfLostDatacenter(t *testing.T) {
 	lab.WithSites(t, "1s1 1c1 2s1", nil, func(s *lab.Sites) {
 		s.Place("2s1", "web", "10.2.0.1")
 		read, remote := cachedRoutes()["health/service"], rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc2"}}
-		check := func(when string, fromMemory bool) {
-			for _, key := range []string{"1s1", "1c1"} {
-				if n, meta, err := read(s, key, remote); err != nil || n != 1 || meta.FromMemory != fromMemory {
-					t.Errorf("%s, %s: %d instances, from memory %v, %v", when, key, n, meta.FromMemory, err)
+		reads := func(fromMemory bool) lab.Look {
+			return s.Each("1s1 1c1", func(n *lab.Node) error {
+				if count, meta, err := read(s, n.Key, remote); err != nil || count != 1 || meta.FromMemory != fromMemory {
+					return fmt.Errorf("%d instances, from memory %t, %v; want 1, from memory %t", count, meta.FromMemory, err, fromMemory)
 				}
-			}
+				return nil
+			})
 		}
-		check("connected", false)
+		s.Now("connected", reads(false))
 		s.Sever("1", "2")
-		check("just cut off", true)
-		time.Sleep(2 * time.Minute)
-		check("cut off", true)
+		s.Now("just cut off", reads(true))
+		time.Sleep(2 * longOutage)
+		s.Now("cut off", reads(true))
 		s.Mend("1", "2")
-		time.Sleep(2 * time.Minute)
-		check("connected again", false)
+		s.Eventually(2*time.Minute, "connected again", reads(false))
 	})
 }

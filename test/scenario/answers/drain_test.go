@@ -18,11 +18,11 @@ func TestDrainNeedsNoPrimary(t *testing.T) {
 		s.Place("2s1", "web", "10.2.0.1")
 		s.Place("3s1", "web", "10.3.0.1")
 		s.Resolver("web", `"Failover": {"*": {"Datacenters": ["dc3"]}}`)
-		time.Sleep(15 * time.Second)
+		s.AwaitReplication()
 		s.Expect("at first", "2s1 2c1", "web.service", "NOERROR 10.2.0.1")
 		s.Expect("at first", all, "web.service.dc3", "NOERROR 10.3.0.1")
 		s.Down("1s1")
-		time.Sleep(time.Minute)
+		time.Sleep(longOutage)
 
 		in := &rpc.DrainRequest{
 			Target: rpc.Target{Datacenter: "dc2", Token: s.Token}, Order: catalog.DrainOrder{WholeDatacenter: true, For: time.Minute},
@@ -32,18 +32,20 @@ func TestDrainNeedsNoPrimary(t *testing.T) {
 			s.T.Errorf("the preview is %s, want %s", preview, want)
 		}
 		d := lab.Insist(s, "3c1", rpc.DrainStart, in).Drain
-		time.Sleep(time.Second)
-		s.Expect("drained", all, "web.service", "NOERROR 10.3.0.1")
-		s.Expect("drained", all, "web.service.dc2", "NOERROR 10.2.0.1")
+		s.Eventually(time.Second, "drained",
+			s.Answers(all, "web.service", "NOERROR 10.3.0.1"),
+			s.Answers(all, "web.service.dc2", "NOERROR 10.2.0.1"))
 
-		s.Between("2c1", "", s.Net.Cut)
+		s.Sever("2c1", "")
 		time.Sleep(time.Until(d.Until) - time.Second)
 		s.Expect("before the end", "2c1", "web.service", "NOERROR stale 10.3.0.1")
 		time.Sleep(time.Second)
 		s.Expect("at the end", "2c1", "web.service", "NOERROR stale 10.2.0.1")
-		time.Sleep(time.Second)
-		if _, left := s.Nodes["2s1"].Store.State().Drains(nil); len(left) > 0 {
-			s.T.Errorf("the leader has kept %+v", left[0])
-		}
+		s.Eventually(time.Second, "the drain is removed", func() error {
+			if _, left := s.Nodes["2s1"].Store.State().Drains(nil); len(left) > 0 {
+				return fmt.Errorf("the leader has kept %+v", left[0])
+			}
+			return nil
+		})
 	})
 }

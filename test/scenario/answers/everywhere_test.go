@@ -34,17 +34,19 @@ func placeNative(s *lab.Sites, key, addr string) {
 	}})
 }
 
-// wantMesh checks the addresses to which the proxy of an agent of dc1 would connect for web.
-func wantMesh(s *lab.Sites, when, key, want string) {
-	s.T.Helper()
-	n := resolve.Name{Source: s.Nodes[key].Views.Endpoints, Service: "web", Now: time.Now()}
-	n.Client.Datacenter = "dc1"
-	var addrs []string
-	for _, target := range n.Route(s.T.Context(), s.T.Context()).Choose(s.T.Context()).Used {
-		addrs = append(addrs, target.Instances[0].Node.Address)
-	}
-	if got := strings.Join(addrs, " "); got != want {
-		s.T.Errorf("%s: the mesh of %s leads to %q, want %q", when, key, got, want)
+// meshLeadsTo looks at the addresses to which the proxy of an agent of dc1 would connect for web.
+func meshLeadsTo(s *lab.Sites, key, want string) lab.Look {
+	return func() error {
+		n := resolve.Name{Source: s.Nodes[key].Views.Endpoints, Service: "web", Now: time.Now()}
+		n.Client.Datacenter = "dc1"
+		var addrs []string
+		for _, target := range n.Route(s.T.Context(), s.T.Context()).Choose(s.T.Context()).Used {
+			addrs = append(addrs, target.Instances[0].Node.Address)
+		}
+		if got := strings.Join(addrs, " "); got != want {
+			return fmt.Errorf("the mesh of %s leads to %q, want %q", key, got, want)
+		}
+		return nil
 	}
 }
 
@@ -57,33 +59,36 @@ func TestDrainedSiteIsShutDown(t *testing.T) {
 		s.Place("2s1", "db", "10.2.0.2")
 		defaultPolicy(s, `"Failover": ["dc1", "dc2"]`)
 		s.Prepare("1s1", "web", query.Service{Service: "web", Failover: query.Failover{Datacenters: []string{"dc2"}}})
-		time.Sleep(15 * time.Second)
+		s.Settle()
 		address, _ := s.Ask("1c1", "web.virtual")
+		if !strings.HasPrefix(address, "NOERROR 240.") {
+			s.T.Fatalf("web.virtual is %q, want a virtual address", address)
+		}
 
-		in := &rpc.DrainRequest{Order: catalog.DrainOrder{WholeDatacenter: true, For: 5 * time.Minute}}
+		in := &rpc.DrainRequest{Order: catalog.DrainOrder{WholeDatacenter: true, For: time.Minute}}
 		if said := fmt.Sprint(lab.Insist(s, "1c1", rpc.DrainPreview, in).Warnings); !strings.Contains(said, "will vanish when the drain ends") {
 			s.T.Errorf("the preview warns of %s", said)
 		}
 		d := lab.Insist(s, "1c1", rpc.DrainStart, in).Drain
 		lab.Insist(s, "1s1", rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "node-web"}})
-		time.Sleep(time.Second)
-		s.Expect("shut down", both, "web.service web.query", "NOERROR 10.2.0.1")
-		s.Expect("shut down", both, "v1.web.service web.service.dc1 db.service", "NXDOMAIN")
-		s.Expect("shut down", both, "web.virtual", address)
-		wantMesh(s, "shut down", "1c1", "10.2.0.1")
+		s.Eventually(time.Second, "shut down",
+			s.Answers(both, "web.service web.query", "NOERROR 10.2.0.1"),
+			s.Answers(both, "v1.web.service web.service.dc1 db.service", "NXDOMAIN"),
+			s.Answers(both, "web.virtual", address),
+			meshLeadsTo(s, "1c1", "10.2.0.1"))
 
 		s.Down("1s1")
 		s.Up("1s1")
-		time.Sleep(30 * time.Second)
+		s.Settle()
 		s.Expect("after a restart", both, "web.service", "NOERROR 10.2.0.1")
 
-		s.Between("1c1", "", s.Net.Cut)
+		s.Sever("1c1", "")
 		time.Sleep(time.Until(d.Until) - time.Second)
 		s.Expect("before the end", "1c1", "web.service", "NOERROR stale 10.2.0.1")
-		time.Sleep(2 * time.Second)
+		time.Sleep(2 * time.Second) // the drain ends
 		s.Expect("after the end", "1c1", "web.service", "NXDOMAIN stale")
 		s.Expect("after the end", "1s1", "web.service", "NXDOMAIN")
-		wantMesh(s, "after the end", "1c1", "")
+		s.Now("after the end", meshLeadsTo(s, "1c1", ""))
 	})
 }
 
@@ -94,32 +99,25 @@ func TestEverywhere(t *testing.T) {
 		placeNative(s, "2s1", "10.2.0.1")
 		placeNative(s, "1s1", "10.1.0.1") // it turns the mesh on
 		defaultPolicy(s, `"Failover": ["dc2"]`)
-		time.Sleep(15 * time.Second)
+		s.Settle()
 		lab.Insist(s, "1s1", rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "node-web"}})
-		time.Sleep(time.Second)
-		s.Expect("without the field", both, "web.service", "NXDOMAIN")
-		wantMesh(s, "without the field", "1c1", "")
+		s.Eventually(time.Second, "without the field", s.Answers(both, "web.service", "NXDOMAIN"), meshLeadsTo(s, "1c1", ""))
 
 		defaultPolicy(s, `"Failover": ["dc2"], "Everywhere": true`)
-		time.Sleep(time.Second)
+		s.Eventually(time.Second, "with it", s.Answers(both, "web.service", "NOERROR 10.2.0.1"), meshLeadsTo(s, "1c1", "10.2.0.1"))
 		remote, _ := s.Ask("1c1", "web.virtual.dc2")
-		s.Expect("with it", both, "web.service", "NOERROR 10.2.0.1")
 		s.Expect("with it", both, "v1.web.service web.service.dc1 none.service", "NXDOMAIN")
 		s.Expect("with it", both, "web.virtual", remote)
-		wantMesh(s, "with it", "1c1", "10.2.0.1")
 
-		time.Sleep(time.Minute)
+		time.Sleep(saveTime)
 		s.Down("1s1", "1c1")
 		s.Up("1c1")
-		time.Sleep(10 * time.Second)
-		s.Expect("without servers", "1c1", "web.service", "NOERROR stale 10.2.0.1")
+		s.Consistently(10*time.Second, "without servers", s.Answers("1c1", "web.service", "NOERROR stale 10.2.0.1"))
 
 		s.Up("1s1")
-		time.Sleep(time.Minute)
+		s.Settle()
 		defaultPolicy(s, `"Failover": ["dc2"]`)
-		time.Sleep(time.Second)
-		s.Expect("without it again", both, "web.service", "NXDOMAIN")
-		wantMesh(s, "without it again", "1c1", "")
+		s.Eventually(time.Second, "without it again", s.Answers(both, "web.service", "NXDOMAIN"), meshLeadsTo(s, "1c1", ""))
 	})
 }
 
@@ -129,11 +127,12 @@ func TestEverywhereWithANarrowToken(t *testing.T) {
 	lab.WithSites(t, "1s1 1c1 2s1", func(string) string { return lab.Denying(dnsToken, true) }, func(s *lab.Sites) {
 		policy := acl.Policy{Name: "web", Rules: `service "web" { policy = "read" } node_prefix "" { policy = "read" }`}
 		id := lab.Insist(s, "1s1", rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: s.AsRoot(), Set: policy}).Policy.ID
-		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: s.AsRoot(), Set: acl.Token{SecretID: dnsToken, Policies: []acl.Link{{ID: id}}}})
+		token := acl.Token{SecretID: dnsToken, Policies: []acl.Link{{ID: id}}}
+		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: s.AsRoot(), Set: token})
 		s.Place("2s1", "web", "10.2.0.1")
 		s.Place("2s1", "db", "10.2.0.2")
 		defaultPolicy(s, `"Failover": ["dc2"], "Everywhere": true`)
-		time.Sleep(time.Minute)
+		s.AwaitDNSTokens()
 		s.Expect("with one service", "1s1 1c1", "web.service", "NOERROR 10.2.0.1")
 		s.Expect("with one service", "1s1 1c1", "db.service", "NXDOMAIN")
 	})

@@ -1,6 +1,8 @@
 package answers_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -32,7 +34,16 @@ func withFailover(t *testing.T, test func(s *lab.Sites)) {
 		s.Distance("2", "3", 120*time.Millisecond)
 		spread(s, "db")
 		spread(s, "unasked")
-		time.Sleep(3 * time.Minute) // the coordinates settle, so that dc2 is the nearest
+		s.Eventually(3*time.Minute, "the coordinates show that dc2 is the nearest", s.Each("1s1 1c1 1c2", func(n *lab.Node) error {
+			pool := s.Nodes["1s1"].Pools.WAN()
+			near, far, order := pool.RTT("2s1.dc2"), pool.RTT("3s1.dc3"), n.Pools.Datacenters()
+			// The margin keeps a later probe from changing the order.
+			if far-near < 60*time.Millisecond || !slices.Equal(order, []string{"dc1", "dc2", "dc3"}) {
+				return fmt.Errorf("dc2 is %v away, dc3 %v, and the order is %v", near, far, order)
+			}
+			return nil
+		}))
+		s.Settle()
 		s.Expect("at first", "1s1 1c1", failingOver, "NOERROR 10.2.0.1")
 		s.Expect("at first", "1s1 1c1", "db.service.all", "NOERROR 10.2.0.1 10.3.0.1")
 		test(s)
@@ -44,16 +55,16 @@ func TestFailoverLeavesLostDatacenter(t *testing.T) {
 	for name, outage := range map[string]func(s *lab.Sites) (end func()){
 		"killed": func(s *lab.Sites) func() { s.Down("2s1"); return func() { s.Up("2s1") } },
 		"cut off": func(s *lab.Sites) func() {
-			s.Between("2", "", s.Net.Cut)
-			return func() { s.Between("2", "", s.Net.Heal) }
+			s.Sever("2", "")
+			return func() { s.Mend("2", "") }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFailover(t, func(s *lab.Sites) {
 				end := outage(s)
-				time.Sleep(4 * time.Second)
+				time.Sleep(4 * time.Second) // names are stale after 2 s
 				s.Expect("stale, but not lost", "1s1 1c1", failingOver, "NOERROR stale 10.2.0.1")
-				time.Sleep(3200 * time.Millisecond)
+				time.Sleep(3200 * time.Millisecond) // the datacenter is lost 5 s later
 				s.Expect("lost", "1s1 1c1 1c2", failingOver, "NOERROR 10.3.0.1")
 				s.Expect("lost", "1s1 1c1 1c2", "db.service.all", "NOERROR stale 10.3.0.1")
 				s.Expect("spelled out", "1s1 1c1 1c2", "db.service.dc2", "NOERROR stale 10.2.0.1")
@@ -67,11 +78,9 @@ func TestFailoverLeavesLostDatacenter(t *testing.T) {
 				s.Expect("unknown there", "1s1 1c1", "nothing.service.any", "SERVFAIL")
 
 				end()
-				s.Await(time.Minute, func() bool { got, _ := s.Ask("1s1", "db.service.dc2"); return got == "NOERROR 10.2.0.1" })
-				time.Sleep(8 * time.Second)
-				s.Expect("just back", "1s1 1c1", failingOver, "NOERROR 10.3.0.1")
-				time.Sleep(4 * time.Second)
-				s.Expect("back", "1s1 1c1 1c2", failingOver, "NOERROR 10.2.0.1")
+				s.Eventually(time.Minute, "current again", s.Answers("1s1", "db.service.dc2", "NOERROR 10.2.0.1"))
+				s.Consistently(8*time.Second, "just back", s.Answers("1s1 1c1", failingOver, "NOERROR 10.3.0.1"))
+				s.Eventually(4*time.Second, "back", s.Answers("1s1 1c1 1c2", failingOver, "NOERROR 10.2.0.1"))
 			})
 		})
 	}
@@ -81,9 +90,9 @@ func TestFailoverLeavesLostDatacenter(t *testing.T) {
 func TestAllTargetsLost(t *testing.T) {
 	withFailover(t, func(s *lab.Sites) {
 		s.Down("2s1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(lossTime)
 		s.Down("3s1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(lossTime)
 		s.Expect("both lost", "1s1 1c1 1c2", failingOver, "NOERROR stale 10.3.0.1")
 	})
 }
@@ -95,13 +104,13 @@ func TestVerdictsOutliveServers(t *testing.T) {
 		s.Expect("at first", "1c2", "db.service", "NOERROR 10.2.0.1")
 		s.Net.Isolate(s.Nodes["1c2"].IP)
 		s.Down("2s1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(lossTime)
 		s.Expect("lost", "1c1", "db.service db.query", "NOERROR 10.3.0.1")
 		s.Down("1s1", "1c1")
 		s.Up("1c1")
-		time.Sleep(time.Minute)
-		s.Expect("restarted alone", "1c1", "db.service db.query", "NOERROR stale 10.3.0.1")
-		s.Expect("cut off before the loss", "1c2", "db.service", "NOERROR stale 10.2.0.1")
+		s.Consistently(time.Minute, "restarted alone",
+			s.Answers("1c1", "db.service db.query", "NOERROR stale 10.3.0.1"),
+			s.Answers("1c2", "db.service", "NOERROR stale 10.2.0.1"))
 	})
 }
 
@@ -117,13 +126,13 @@ func TestFarFailover(t *testing.T) {
 			s.Resolver(service, `"Failover": {"*": {"Datacenters": ["dc2", "dc3", "dc4"]}}`)
 			s.Prepare("1s1", service, query.Service{Service: service, Failover: query.Failover{Datacenters: []string{"dc2", "dc3", "dc4"}}})
 		}
-		time.Sleep(10 * time.Second)
+		s.Settle()
 		s.Expect("first query", "1s1", "a.query b.service", "NOERROR 10.4.0.1")
 		s.Expect("first query", "1c1", "c.query d.service", "NOERROR 10.4.0.1")
 		s.Prepare("1s1", "e", query.Service{Service: "e", Failover: query.Failover{NearestN: 3}})
 		s.Place("4s1", "e", "10.4.0.1")
-		time.Sleep(time.Second)
-		s.Between("4", "", s.Net.Cut)
+		s.Settle()
+		s.Sever("4", "")
 		s.Expect("time runs out", "1s1 1c1", "e.query execute/e", "SERVFAIL")
 	})
 }
@@ -140,13 +149,10 @@ func TestSlowQueryFollows(t *testing.T) {
 			s.Distance("1", "2", roundTrip)
 			settles := func(want string) {
 				for _, key := range []string{"1s1", "1c1"} {
-					var got string
-					if !s.Await(3*time.Second, func() bool { got, _ = s.Ask(key, "db.query.dc2"); return got == want }) {
-						s.T.Errorf("%v away, %s answers %q, want %q", roundTrip, key, got, want)
-					}
+					s.Eventually(3*time.Second, fmt.Sprint(roundTrip, " away"), s.Answers(key, "db.query.dc2", want))
 				}
 			}
-			time.Sleep(5 * time.Second)
+			s.Settle()
 			s.Place("2s1", "db", "10.2.0.2")
 			settles("NOERROR 10.2.0.2")
 			lab.Insist(s, "2s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryDelete, Query: &query.Query{ID: id}})
@@ -168,7 +174,7 @@ func TestFailoverKeepsSubset(t *testing.T) {
 		s.Resolver("web", `"DefaultSubset": "v1", "Failover": {"*": {"Datacenters": ["dc2"]}},
 			"Subsets": {"v1": {"Filter": "v1 in Service.Tags"}, "v2": {"Filter": "v2 in Service.Tags"}}`)
 		s.Resolver("next", `"Redirect": {"Service": "web", "ServiceSubset": "v2"}`)
-		time.Sleep(5 * time.Second)
+		s.Settle()
 		s.Expect("the default", "1s1", "web.service", "NOERROR 10.2.0.1")
 		s.Expect("callers of v2", "1s1", "next.service", "NOERROR 10.2.0.2")
 	})

@@ -46,20 +46,38 @@ func withLaptop(t *testing.T, test func(e *lab.Sites)) {
 		put(e, "1s1", "/v1/acl/policy", `{"Name": "hide", "Rules": "service \"secret\" { policy = \"deny\" }"}`)
 		put(e, "1s1", "/v1/acl/token", fmt.Sprintf(`{"SecretID": %q, "Policies": [{"Name": "hide"}], %s}`, dnsToken, lab.NamesRights))
 		put(e, "1s1", "/v1/config", fmt.Sprintf(laptopNetworks, "dc2"))
+		e.AwaitDNSTokens()
+		e.Eventually(15*time.Second, "the networks arrive", hasNetworks(e, "1s1 1c1 2s1 2c1 3s1"))
 		test(e)
 	})
 }
 
-func wantLaptop(e *lab.Sites, when, name, want string) {
-	e.T.Helper()
-	for _, key := range []string{"1s1", "1c1"} {
-		if e.Nodes[key].Agent == nil {
-			continue
+// hasNetworks looks at whether each agent has the entry of laptopNetworks.
+func hasNetworks(e *lab.Sites, keys string) lab.Look {
+	return e.Each(keys, func(n *lab.Node) error {
+		if list := n.Views.Zones(e.T.Context()).ClientNetworks(); len(list) != 1 {
+			return fmt.Errorf("it has the networks %v, want one", list)
 		}
-		if got := toLaptop(e, key, name+".consul.", dns.TypeA); got != want {
-			e.T.Errorf("%s: %s answers %s for %s, want %s", when, key, got, name, want)
+		return nil
+	})
+}
+
+// laptopGetsAt looks at what each of the agents answers to the laptop. It skips agents that are down.
+func laptopGetsAt(e *lab.Sites, keys, name, want string) lab.Look {
+	return e.Each(keys, func(n *lab.Node) error {
+		if n.Agent == nil {
+			return nil
 		}
-	}
+		if got := toLaptop(e, n.Key, name+".consul.", dns.TypeA); got != want {
+			return fmt.Errorf("it answers %s for %s, want %s", got, name, want)
+		}
+		return nil
+	})
+}
+
+// laptopGets is laptopGetsAt for the agents of the hub.
+func laptopGets(e *lab.Sites, name, want string) lab.Look {
+	return laptopGetsAt(e, "1s1 1c1", name, want)
 }
 
 func TestHomeHasSameChoicesAtHub(t *testing.T) {
@@ -103,7 +121,7 @@ func TestHomeHasSameChoicesAtHub(t *testing.T) {
 		defaultPolicy(e, `"Failover": ["dc1"], "Everywhere": true`)
 		drain(e, "2s1", "dc2", `{"Zone": "c", "For": "1h"}`)
 		drain(e, "1s1", "dc1", `{"Zone": "b", "For": "1h"}`)
-		time.Sleep(time.Minute)
+		e.Settle()
 		asked, different := map[string]bool{}, map[string]bool{}
 		for len(asked) < 1000 {
 			where, qtype := one("", "", "", "dc1.", "dc2.", "dc3.", "all.")+"consul.", dns.StringToType[one("A", "A", "SRV")]
@@ -135,25 +153,22 @@ func TestHomeDuringOutages(t *testing.T) {
 			e.Place("2s1", service, "10.2.0.1")
 		}
 		policy(e, "web", `"Failover": ["dc1"]`)
-		time.Sleep(time.Minute)
-		wantLaptop(e, "at first", "web.service", atHome)
-		wantLaptop(e, "at first", "printer.service", atHome)
-		wantLaptop(e, "at first", "secret.service", "NXDOMAIN[]")
+		e.Settle()
+		e.Now("at first", laptopGets(e, "web.service", atHome))
+		e.Now("at first", laptopGets(e, "printer.service", atHome))
+		e.Now("at first", laptopGets(e, "secret.service", "NXDOMAIN[]"))
 
 		e.Down("2s1")
-		time.Sleep(10 * time.Second)
-		wantLaptop(e, "home lost", "web.service", atHub)
-		wantLaptop(e, "home lost", "printer.service", atHome)
+		e.Eventually(10*time.Second, "home lost", laptopGets(e, "web.service", atHub), laptopGets(e, "printer.service", atHome))
 		e.Up("2s1")
-		time.Sleep(time.Minute)
-		wantLaptop(e, "home back", "web.service", atHome)
+		e.Eventually(time.Minute, "home back", laptopGets(e, "web.service", atHome))
 
 		e.Down("1s1", "1c1")
 		e.Up("1c1")
-		wantLaptop(e, "restarted without servers", "printer.service", atHome)
+		e.Now("restarted without servers", laptopGets(e, "printer.service", atHome))
 		e.Up("1s1")
-		time.Sleep(time.Minute)
-		wantLaptop(e, "server restarted", "printer.service", atHome)
+		e.Settle()
+		e.Now("server restarted", laptopGets(e, "printer.service", atHome))
 
 		root := rpc.Target{Token: lab.RootToken}
 		older := &rpc.ConfigListRequest{ReadOptions: rpc.ReadOptions{Target: root}, WithPolicies: true}
@@ -161,11 +176,8 @@ func TestHomeDuringOutages(t *testing.T) {
 			e.T.Errorf("a secondary of release 0.3.0 would get %v", list)
 		}
 		lab.Insist(e, "2s1", rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: root, Kind: "client-networks", Name: "global"})
-		time.Sleep(2 * time.Second)
-		wantLaptop(e, "entry deleted", "printer.service", atHub)
-		if got := toLaptop(e, "3s1", "printer.service.consul.", dns.TypeA); got != "NXDOMAIN[]" {
-			e.T.Errorf("entry deleted: dc3 answers %s", got)
-		}
+		e.Eventually(2*time.Second, "entry deleted",
+			laptopGets(e, "printer.service", atHub), laptopGetsAt(e, "3s1", "printer.service", "NXDOMAIN[]"))
 	})
 }
 
@@ -180,13 +192,8 @@ func TestHomeInEnrolledBranch(t *testing.T) {
 		f.WantDenied("fra1", f.CreateToken("fra", `"Policies": [{"Name": "mesh"}]`).SecretID, "PUT /v1/config", entry, "operator:write")
 		f.Insist("fra1", "PUT /v1/config", entry)
 		f.Insist("fra1", "PUT /v1/catalog/register?dc=shop", lab.GuardedPrinter)
-		time.Sleep(30 * time.Second)
-		if list := f.Nodes["shop1"].Views.Zones(f.T.Context()).ClientNetworks(); len(list) != 1 {
-			f.T.Errorf("the branch has the networks %v", list)
-		}
 		e := &lab.Sites{Cluster: f.Cluster}
-		if got := toLaptop(e, "fra1", "print.service.consul.", dns.TypeA); got != "NOERROR[10.8.0.1]" {
-			f.T.Errorf("the hub answers %s", got)
-		}
+		f.Eventually(30*time.Second, "the branch is the home",
+			hasNetworks(e, "shop1"), laptopGetsAt(e, "fra1", "print.service", "NOERROR[10.8.0.1]"))
 	})
 }

@@ -1,6 +1,7 @@
 package answers_test
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"slices"
@@ -18,13 +19,10 @@ func TestNewServerDeniesNoDatacenter(t *testing.T) {
 	t.Parallel()
 	lab.WithSites(t, "1s1 2s1 2s2 2s3 3s1", nil, func(s *lab.Sites) {
 		s.Down("3s1", "2s3")
-		time.Sleep(time.Minute)
+		time.Sleep(longOutage)
 		harness.Must(s.T, os.RemoveAll(s.Nodes["2s3"].Dir()))
 		s.Up("2s3")
-		for i := 0; i < 50 && !s.T.Failed(); i++ {
-			time.Sleep(100 * time.Millisecond)
-			s.Expect("while it joins", "2s3", "web.service.dc3", "SERVFAIL")
-		}
+		s.Consistently(5*time.Second, "while it joins", s.Answers("2s3", "web.service.dc3", "SERVFAIL"))
 		s.Expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
 	})
 }
@@ -42,7 +40,7 @@ func returnAfterLeave(t *testing.T, joinsWAN bool, cutOff time.Duration) {
 		s.Place("3s1", "web", "10.3.0.1")
 		harness.Must(s.T, s.Leave(s.Nodes["2s3"]))
 		s.Down("3s1")
-		time.Sleep(time.Minute)
+		time.Sleep(longOutage)
 		if n := s.Nodes["2s3"]; !joinsWAN {
 			n.Args = slices.DeleteFunc(n.Args, func(flag string) bool { return strings.Contains(flag, "-wan=") })
 		}
@@ -50,14 +48,9 @@ func returnAfterLeave(t *testing.T, joinsWAN bool, cutOff time.Duration) {
 			s.Sever("2s3", "")
 		}
 		s.Up("2s3")
-		<-time.After(cutOff)
+		time.Sleep(cutOff)
 		s.Mend("2s3", "")
-		for i := 0; i < 100 && !s.T.Failed(); i++ {
-			time.Sleep(100 * time.Millisecond)
-			if got, _ := s.Ask("2s3", "web.service.any"); strings.HasPrefix(got, "NXDOMAIN") {
-				s.T.Errorf("while it joins, 2s3 answers %q", got)
-			}
-		}
+		s.Consistently(10*time.Second, "while it joins", lacks(s, "2s3", "web.service.any", "NXDOMAIN"))
 		s.Expect("when it has joined", "2s3", "web.service.dc9", "NXDOMAIN")
 	})
 }
@@ -66,16 +59,20 @@ func returnAfterLeave(t *testing.T, joinsWAN bool, cutOff time.Duration) {
 func TestEmptyServerRefusesNoToken(t *testing.T) {
 	lab.WithPromotable(t, "1s1 1s2 1s3", lab.Promotable, func(s *lab.Sites) {
 		s.Down("1s2", "1s3")
-		time.Sleep(10 * time.Second)
+		s.Eventually(10*time.Second, "the quorum is lost", leaderless(s, "1s1"))
 		harness.Must(s.T, os.RemoveAll(s.Nodes["1s3"].Dir()))
 		s.Up("1s3")
-		time.Sleep(10 * time.Second)
-		for path, want := range map[string]string{"/v1/acl/token/self": lab.RootToken, "/v1/catalog/services": `"consul"`} {
-			status, body := s.Nodes["1s3"].Send("", "GET "+path+"?stale&token="+lab.RootToken)
-			if status != http.StatusOK || !strings.Contains(body, want) {
-				s.T.Errorf("GET %s = %d %s, want 200 with %s", path, status, body, want)
+		reads := func() error {
+			for path, want := range map[string]string{"/v1/acl/token/self": lab.RootToken, "/v1/catalog/services": `"consul"`} {
+				status, body := s.Nodes["1s3"].Send("", "GET "+path+"?stale&token="+lab.RootToken)
+				if status != http.StatusOK || !strings.Contains(body, want) {
+					return fmt.Errorf("GET %s = %d %s, want 200 with %s", path, status, body, want)
+				}
 			}
+			return nil
 		}
+		s.Eventually(10*time.Second, "the empty server has joined", reads)
+		s.Consistently(10*time.Second, "without a leader", reads)
 	})
 }
 
@@ -84,7 +81,7 @@ func TestCutOffServerDeniesNoQuery(t *testing.T) {
 	t.Parallel()
 	lab.WithSites(t, "1s1 1s2 1s3", nil, func(s *lab.Sites) {
 		s.Sever("1s3", "1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(lossTime)
 		s.Prepare("1s1", "later", query.Service{Service: "web"})
 		s.Expect("cut off", "1s3", "later.query", "SERVFAIL")
 	})

@@ -16,7 +16,8 @@ func TestOldServerDeniesNoQuery(t *testing.T) {
 	lab.WithSites(t, "1s1 1s2 1s3", nil, func(s *lab.Sites) {
 		s.Place("1s1", "web", "10.1.0.1")
 		s.Prepare("1s1", "old", query.Service{Service: "web"})
-		time.Sleep(2 * time.Second)
+		s.Settle()
+		time.Sleep(2 * time.Second) // 1s3 saves its commit index, up to which it replays its log without a leader
 		s.Down("1s3")
 		s.Prepare("1s1", "new", query.Service{Service: "web"})
 		s.Down("1s1", "1s2")

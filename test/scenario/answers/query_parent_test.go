@@ -2,7 +2,6 @@ package answers_test
 
 import (
 	"testing"
-	"time"
 
 	"consul.internal/model/query"
 	"consul.internal/test/lab"
@@ -15,7 +14,7 @@ func TestParentOfDottedQuery(t *testing.T) {
 		s.Prepare("1s1", "eu.Primary.db", query.Service{Service: "db"})
 		s.Prepare("1s1", "primary.db", query.Service{Service: "nothing"})
 		s.Prepare("1s1", "empty", query.Service{Service: "nothing"})
-		time.Sleep(time.Second)
+		s.Settle()
 		s.Expect("the query", "1s1 1c1", "eu.primary.db.query _eu.primary.db._tcp.query", "NOERROR 10.1.0.1")
 		s.Expect("its parents", "1s1 1c1", "db.query DB.query.dc1 primary.db.query db._tcp.query primary.db._tcp.query", "NOERROR")
 		s.Expect("other names", "1s1 1c1", "b.query primary.query eu.query ary.db.query empty.query x.eu.primary.db.query", "NXDOMAIN")

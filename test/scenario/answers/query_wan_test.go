@@ -1,6 +1,8 @@
 package answers_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -20,21 +22,10 @@ func TestQueryFailsOver(t *testing.T) {
 		s1 := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1, Flags: []string{"-datacenter=dc1"}})
 		c1 := c.Add(lab.Spec{Key: "c1", Join: []string{"s1"}, Flags: []string{"-datacenter=dc1"}})
 		s2 := c.Add(lab.Spec{Key: "s2", Server: true, Expect: 1, Flags: []string{"-datacenter=dc2", "-retry-join-wan=" + s1.IP}})
-		for _, n := range []*lab.Node{s1, c1, s2} {
-			if err := c.Start(n); err != nil {
-				t.Fatal(err)
-			}
-		}
-		call := func(what string, do func() error) {
-			t.Helper()
-			var err error
-			if !c.Await(time.Minute, func() bool { err = do(); return err == nil }) {
-				t.Fatalf("%s did not succeed within a minute: %v", what, err)
-			}
-		}
+		c.Up(c.Order...)
 		place := func(dc, node, addr string, status catalog.Status) {
 			t.Helper()
-			call("register in "+dc, func() error {
+			c.Eventually(time.Minute, "register in "+dc, func() error {
 				_, err := rpc.Call(t.Context(), c1.Caller, rpc.CatalogRegister, &rpc.RegisterRequest{
 					Target: rpc.Target{Datacenter: dc}, Registration: catalog.Registration{Node: &catalog.Node{Name: node, Address: addr},
 						Service: &catalog.Service{Name: "web", Port: 80},
@@ -48,23 +39,27 @@ func TestQueryFailsOver(t *testing.T) {
 			{Query: &query.Query{Name: "fo", Service: query.Service{Service: "web", Failover: query.Failover{NearestN: 1}}}},
 			{Query: &query.Query{Name: "in2", Service: query.Service{Service: "web"}}, Target: rpc.Target{Datacenter: "dc2"}},
 		} {
-			call("create "+q.Query.Name, func() error {
+			c.Eventually(time.Minute, "create "+q.Query.Name, func() error {
 				_, err := rpc.Call(t.Context(), c1.Caller, rpc.QueryApply, &q)
 				return err
 			})
 		}
+		s := &lab.Sites{Cluster: c}
+		answers := func(name string, oneOf ...string) lab.Look {
+			return s.Each("s1 c1", func(n *lab.Node) error {
+				got, took := s.Ask(n.Key, name)
+				if took > 500*time.Millisecond {
+					t.Errorf("%s took %v for %s, want at most 500 ms", n.Key, took, name)
+				}
+				if !slices.Contains(oneOf, got) {
+					return fmt.Errorf("it answers %q for %s, want one of %q", got, name, oneOf)
+				}
+				return nil
+			})
+		}
 		want := func(what, name, want string) {
 			t.Helper()
-			for _, n := range []*lab.Node{s1, c1} {
-				var got string
-				start := time.Now()
-				if !c.Await(10*time.Second, func() bool { start = time.Now(); got = n.Ask(name); return got == want }) {
-					t.Errorf("%s: %s answers %q for %s, want %q", what, n.Key, got, name, want)
-				}
-				if took := time.Since(start); took > 500*time.Millisecond {
-					t.Errorf("%s: %s took %v for %s", what, n.Key, took, name)
-				}
-			}
+			c.Eventually(10*time.Second, what, answers(name, want))
 		}
 		want("failed over", "fo.query", "NOERROR 10.8.0.1")
 		want("a query of dc2", "in2.query.dc2", "NOERROR 10.8.0.1")
@@ -76,19 +71,8 @@ func TestQueryFailsOver(t *testing.T) {
 
 		c.Net.Cut(s1.IP, s2.IP)
 		c.Net.Cut(c1.IP, s2.IP)
-		for began := time.Now(); time.Since(began) < 20*time.Second; time.Sleep(70 * time.Millisecond) {
-			for _, n := range []*lab.Node{s1, c1} {
-				for _, name := range []string{"fo.query", "in2.query.dc2"} {
-					start := time.Now()
-					if got := n.Ask(name); got != "NOERROR 10.8.0.1" && got != "NOERROR stale 10.8.0.1" {
-						t.Errorf("%v after the cut %s answers %q for %s", time.Since(began), n.Key, got, name)
-					}
-					if took := time.Since(start); took > 500*time.Millisecond {
-						t.Errorf("%v after the cut %s took %v for %s", time.Since(began), n.Key, took, name)
-					}
-				}
-			}
-		}
+		known := []string{"NOERROR 10.8.0.1", "NOERROR stale 10.8.0.1"}
+		c.Consistently(20*time.Second, "after the cut", answers("fo.query", known...), answers("in2.query.dc2", known...))
 		want("cut off", "fo.query", "NOERROR stale 10.8.0.1")
 		want("cut off", "in2.query.dc2", "NOERROR stale 10.8.0.1")
 		place("", "near", "10.9.0.1", catalog.Passing)

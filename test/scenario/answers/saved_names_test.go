@@ -2,7 +2,6 @@ package answers_test
 
 import (
 	"testing"
-	"time"
 
 	"consul.internal/agent"
 	"consul.internal/model/catalog"
@@ -19,8 +18,9 @@ func TestSavedNamesSurviveAReload(t *testing.T) {
 		c := lab.NewCluster(t)
 		s1, c1 := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1}), c.Add(lab.Spec{Key: "c1", Join: []string{"s1"}})
 		c.Must(c.Start(s1), c.Start(c1))
-		time.Sleep(5 * time.Second)
-		c.Must(c1.Local.RegisterService(t.Context(), &definition.Service{Name: "db", Connect: definition.Connect{Native: true}}, agent.RegisterOptions{}))
+		c.Settle()
+		db := &definition.Service{Name: "db", Connect: definition.Connect{Native: true}}
+		c.Must(c1.Local.RegisterService(t.Context(), db, agent.RegisterOptions{}))
 		knows := func(when string) {
 			names := c1.Views
 			if svc, _, err := names.Service(t.Context(), "", "db"); svc == nil {

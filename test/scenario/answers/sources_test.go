@@ -34,16 +34,15 @@ func TestSubscriberLeavesStaleSource(t *testing.T) {
 			s.Place("1s1", "web", "10.1.0.1")
 			s.Prepare("1s1", "web", query.Service{Service: "web"})
 			s.Prepare("1s1", "near", query.Service{Service: "web", Near: query.NearAgent})
-			time.Sleep(time.Second)
+			s.Settle()
 			s.Expect("at first", "1c1 2s1 2c1", names, "NOERROR 10.1.0.1")
 			source, other := sourceOf(s, subscriber, "dc1"), "1s1"
 			if source == other {
 				other = "1s2"
 			}
-			s.Between(source, "1s", s.Net.Cut)
+			s.Sever(source, "1s")
 			s.Place(other, "web", "10.1.0.2")
-			time.Sleep(5 * time.Second)
-			s.Expect(source+" is cut off", "1c1 2s1 2c1", names, "NOERROR 10.1.0.2")
+			s.Eventually(5*time.Second, source+" is cut off", s.Answers("1c1 2s1 2c1", names, "NOERROR 10.1.0.2"))
 		})
 	}
 }
@@ -57,17 +56,14 @@ func TestServerAliveAtPeer(t *testing.T) {
 				s.Net.CutPort(n.IP, other.IP, 8301)
 			}
 		}
-		time.Sleep(20 * time.Second)
+		time.Sleep(20 * time.Second) // gossip gives up on all members
 		leader := s.Leader()
 		followers := slices.DeleteFunc(s.Running(true), func(n *lab.Node) bool { return n == leader })
 		s.Net.Cut(leader.IP, followers[0].IP)
-		time.Sleep(20 * time.Second)
-		s.Expect("cut off from the leader", followers[1].Key, "consul.service", "NOERROR 10.0.0.1 10.0.0.2 10.0.0.3")
+		s.Consistently(20*time.Second, "cut off from the leader",
+			s.Answers(followers[1].Key, "consul.service", "NOERROR 10.0.0.1 10.0.0.2 10.0.0.3"))
 		s.Down(followers[0].Key)
-		time.Sleep(5 * time.Second)
-		if got, _ := s.Ask(followers[1].Key, "consul.service"); strings.Contains(got, followers[0].IP) {
-			s.T.Errorf("a dead server is answered: %s", got)
-		}
+		s.Eventually(5*time.Second, "the server is dead", lacks(s, followers[1].Key, "consul.service", followers[0].IP))
 	})
 }
 
@@ -76,16 +72,18 @@ func TestSubscribersStayWithoutLeader(t *testing.T) {
 	t.Parallel()
 	lab.WithSites(t, "1s1 1s2 1s3 1c1", nil, func(s *lab.Sites) {
 		s.Place("1s1", "web", "10.1.0.1")
-		time.Sleep(time.Second)
+		s.Settle()
 		s.Expect("at first", "1c1", "web.service", "NOERROR 10.1.0.1")
 		before := s.Nodes["1c1"].Mirror.Stats().Sessions
-		s.Between("1s1", "1s", s.Net.Cut)
-		s.Between("1s2", "1s", s.Net.Cut)
-		time.Sleep(time.Minute)
+		s.Sever("1s1", "1s")
+		s.Sever("1s2", "1s")
+		s.Consistently(time.Minute, "no leader", func() error {
+			if moves := s.Nodes["1c1"].Mirror.Stats().Sessions - before; moves > 0 {
+				return fmt.Errorf("the agent has changed its server %d times", moves)
+			}
+			return nil
+		})
 		s.Expect("no leader", "1c1", "web.service", "NOERROR stale 10.1.0.1")
-		if moves := s.Nodes["1c1"].Mirror.Stats().Sessions - before; moves > 0 {
-			t.Errorf("the agent has changed its server %d times", moves)
-		}
 	})
 }
 
@@ -102,17 +100,14 @@ func TestServerWithoutDNSToken(t *testing.T) {
 	lab.WithSites(t, "1s1 1s2 1s3 1c1 1c2 1c3 1c4 2s1", hcl, func(s *lab.Sites) {
 		const clients = "1c1 1c2 1c3 1c4"
 		s.Place("2s1", "web", "10.2.0.1")
-		for key := range strings.FieldsSeq(clients) { // rule R3 allows five seconds to find that server
-			s.Await(5*time.Second, func() bool { got, _ := s.Ask(key, "web.service.dc2"); return got == "NOERROR 10.2.0.1" })
-		}
-		s.Expect("one server has the token", clients, "web.service.dc2", "NOERROR 10.2.0.1")
+		// Rule R3 allows five seconds to find that server.
+		s.Eventually(5*time.Second, "one server has the token", s.Answers(clients, "web.service.dc2", "NOERROR 10.2.0.1"))
 		s.Down("1s1")
-		time.Sleep(time.Minute)
+		s.Consistently(time.Minute, "the names stay", contains(s, clients, "web.service.dc2", "10.2.0.1"))
 		s.Expect("no server has it", clients, "web.service.dc2", "NOERROR stale 10.2.0.1")
 		s.Expect("no server has it", clients, "other.service.dc2", "SERVFAIL")
 		s.Up("1s1")
-		time.Sleep(15 * time.Second)
-		s.Expect("it is back", clients, "web.service.dc2", "NOERROR 10.2.0.1")
+		s.Eventually(15*time.Second, "it is back", s.Answers(clients, "web.service.dc2", "NOERROR 10.2.0.1"))
 	})
 }
 
@@ -124,37 +119,34 @@ func TestTokenCannotBeChecked(t *testing.T) {
 			s.Place("2s1", service, fmt.Sprint("10.2.0.", i+1))
 			s.Prepare("2s1", service, query.Service{Service: service})
 		}
-		time.Sleep(time.Second)
+		s.Settle()
 		s.Expect("at first", "2s1 2c1", "web.service web.query", "NOERROR 10.2.0.1")
-		time.Sleep(time.Second) // the answers are saved
+		time.Sleep(saveTime)
 		s.Down("1s1", "2s1")
 		s.Up("2s1")
-		time.Sleep(15 * time.Second)
-		for range 10 {
-			s.Expect("known", "2s1 2c1", "web.service web.query", "NOERROR stale 10.2.0.1")
-			s.Expect("unknown", "2c1", "unasked.service unasked.query", "SERVFAIL")
-			s.Expect("with the saved rights", "2s1", "unasked.service", "NOERROR stale 10.2.0.2")
-			time.Sleep(5 * time.Second)
-		}
+		fromMemory := lab.All(
+			s.Answers("2s1 2c1", "web.service web.query", "NOERROR stale 10.2.0.1"),
+			s.Answers("2c1", "unasked.service unasked.query", "SERVFAIL"),
+			s.Answers("2s1", "unasked.service", "NOERROR stale 10.2.0.2"), // with the saved rights
+		)
+		s.Eventually(15*time.Second, "restarted", fromMemory)
+		s.Consistently(time.Minute, "without the primary", fromMemory)
 		s.Up("1s1")
-		time.Sleep(15 * time.Second)
-		s.Expect("the primary is back", "2s1 2c1", "unasked.service unasked.query", "NOERROR 10.2.0.2")
+		s.Eventually(15*time.Second, "the primary is back",
+			s.Answers("2s1 2c1", "unasked.service unasked.query", "NOERROR 10.2.0.2"))
 	})
 }
 
 // TestRemovalIsPushed checks that client agents drop a datacenter as soon as their server does.
 func TestRemovalIsPushed(t *testing.T) {
 	withFailover(t, func(s *lab.Sites) {
-		if err := s.Leave(s.Nodes["2s1"]); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Second)
-		s.Expect("dc2 has left", "1s1 1c1 1c2", failingOver+" db.service.all", "NOERROR 10.3.0.1")
-		s.Expect("dc2 has left", "1s1 1c1 1c2", "db.service.dc2", "NXDOMAIN")
+		s.Must(s.Leave(s.Nodes["2s1"]))
+		s.Eventually(time.Second, "dc2 has left",
+			s.Answers("1s1 1c1 1c2", failingOver+" db.service.all", "NOERROR 10.3.0.1"),
+			s.Answers("1s1 1c1 1c2", "db.service.dc2", "NXDOMAIN"))
 		s.Up("2s1")
 		lab.Insist(s, "2s1", rpc.CatalogNodes, &rpc.NodesRequest{})
-		time.Sleep(5 * time.Second)
-		s.Expect("dc2 has joined again", "1s1 1c1 1c2", "db.service.all", "NOERROR 10.2.0.1 10.3.0.1")
+		s.Eventually(5*time.Second, "dc2 has joined again", s.Answers("1s1 1c1 1c2", "db.service.all", "NOERROR 10.2.0.1 10.3.0.1"))
 	})
 }
 
@@ -162,22 +154,19 @@ func TestRemovalIsPushed(t *testing.T) {
 func TestRebuiltDatacenter(t *testing.T) {
 	withFailover(t, func(s *lab.Sites) {
 		s.Down("2s1")
-		s.Nodes["2s1"].AwaitExit()
-		if err := os.RemoveAll(s.Nodes["2s1"].Dir()); err != nil {
-			s.T.Fatal(err)
-		}
+		s.Must(os.RemoveAll(s.Nodes["2s1"].Dir()))
 		s.Up("2s1")
 		s.Place("2s1", "fresh", "10.2.0.9")
-		time.Sleep(time.Minute)
+		s.Consistently(time.Minute, "the former instance stays", contains(s, "1s1 1c1", "db.service.dc2", "10.2.0.1"))
 		s.Expect("awaiting a restore", "1s1 1c1", "db.service.dc2", "NOERROR stale 10.2.0.1")
 		s.Expect("awaiting a restore", "1s1 1c1 1c2", "fresh.service.dc2", "NOERROR 10.2.0.9")
 		s.Expect("awaiting a restore", "1s1 1c1", failingOver, "NOERROR 10.3.0.1")
 		if out := lab.Insist(s, "1c1", rpc.AcceptDatacenter, &rpc.AcceptDatacenterRequest{Name: "dc2"}); out.NamesKept != "" {
 			s.T.Fatal(out.NamesKept)
 		}
-		time.Sleep(2 * time.Second)
-		s.Expect("accepted", "1s1 1c1 1c2", "db.service.dc2", "NXDOMAIN")
-		s.Expect("accepted", "1s1 1c1 1c2", "fresh.service.dc2", "NOERROR 10.2.0.9")
+		s.Eventually(2*time.Second, "accepted",
+			s.Answers("1s1 1c1 1c2", "db.service.dc2", "NXDOMAIN"),
+			s.Answers("1s1 1c1 1c2", "fresh.service.dc2", "NOERROR 10.2.0.9"))
 	})
 }
 
@@ -188,19 +177,15 @@ func TestRebuiltWithResolver(t *testing.T) {
 	lab.WithSites(t, "1s1 1c1 2s1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *lab.Sites) {
 		s.Place("2s1", "db", "10.2.0.1")
 		s.Resolver("db", `"Failover": {"*": {"Service": "other"}}`)
-		time.Sleep(time.Second)
+		s.AwaitReplication()
 		s.Expect("at first", "1s1 1c1", "db.service.dc2", "NOERROR 10.2.0.1")
 		s.Down("2s1")
-		s.Nodes["2s1"].AwaitExit()
-		if err := os.RemoveAll(s.Nodes["2s1"].Dir()); err != nil {
-			s.T.Fatal(err)
-		}
+		s.Must(os.RemoveAll(s.Nodes["2s1"].Dir()))
 		s.Up("2s1")
-		time.Sleep(time.Minute)
+		s.Consistently(time.Minute, "the former instance stays", contains(s, "1s1 1c1", "db.service.dc2", "10.2.0.1"))
 		s.Expect("awaiting a restore", "1s1 1c1", "db.service.dc2", "NOERROR stale 10.2.0.1")
 		s.Place("2s1", "db", "10.2.0.2", "new")
-		time.Sleep(2 * time.Second)
-		s.Expect("a new instance", "1s1 1c1", "db.service.dc2", "NOERROR 10.2.0.2")
+		s.Eventually(2*time.Second, "a new instance", s.Answers("1s1 1c1", "db.service.dc2", "NOERROR 10.2.0.2"))
 	})
 }
 
@@ -222,7 +207,7 @@ func TestMemoryKeepsRemoteRights(t *testing.T) {
 			secrets[name] = lab.Insist(s, "1s1", rpc.ACLTokenSet, in).Token.SecretID
 		}
 		s.Down("2s1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(lossTime)
 		for name, want := range map[string]string{"everywhere": "NOERROR stale 10.2.0.1", "in dc1": "SERVFAIL", "local": "SERVFAIL"} {
 			s.Token = secrets[name]
 			s.Expect(name, "1s1", "execute/db", want)
@@ -237,21 +222,15 @@ func TestNewServerHasNotJoined(t *testing.T) {
 		const names = "db.service.dc1 db.service.any db.query execute/db"
 		s.Place("1s1", "db", "10.1.0.1")
 		s.Down("2s1", "2c1")
-		for _, key := range []string{"2s1", "2c1"} {
-			s.Nodes[key].AwaitExit()
-			if err := os.RemoveAll(s.Nodes[key].Dir()); err != nil {
-				s.T.Fatal(err)
-			}
-		}
-		s.Between("1", "2", s.Net.Cut)
+		s.Must(os.RemoveAll(s.Nodes["2s1"].Dir()), os.RemoveAll(s.Nodes["2c1"].Dir()))
+		s.Sever("1", "2")
 		s.Up("2s1", "2c1")
 		s.Prepare("2s1", "db", query.Service{Service: "db", Failover: query.Failover{NearestN: 1}})
-		time.Sleep(10 * time.Second)
-		s.Expect("cut off", "2s1 2c1", names, "SERVFAIL")
+		s.Consistently(10*time.Second, "cut off", s.Answers("2s1 2c1", names, "SERVFAIL"))
 		s.Net.HealAll()
-		time.Sleep(30 * time.Second)
-		s.Expect("joined", "2s1 2c1", names, "NOERROR 10.1.0.1")
-		s.Expect("joined", "2s1 2c1", "db.service.dc9", "NXDOMAIN")
+		s.Eventually(30*time.Second, "joined",
+			s.Answers("2s1 2c1", names, "NOERROR 10.1.0.1"),
+			s.Answers("2s1 2c1", "db.service.dc9", "NXDOMAIN"))
 	})
 }
 
@@ -266,13 +245,14 @@ func TestFarClient(t *testing.T) {
 			s.Place("1s1", service, "10.1.0.1")
 		}
 		s.Prepare("1s1", "a", query.Service{Service: "a"})
-		time.Sleep(10 * time.Second)
+		s.Settle()
 		s.Expect("far away", "1c1", "a.service b.service node-a.node a.query", "NOERROR 10.1.0.1")
-		s.Between("1s1", "", s.Net.Cut)
+		s.Sever("1s1", "")
 		if took := s.Expect("cut off", "1c2", "c.service", "SERVFAIL"); took > 100*time.Millisecond {
 			t.Errorf("a near agent waited %v", took)
 		}
-		if _, _, err := s.Nodes["1c1"].Views.Service(s.T.Context(), "", "c"); err == nil || !strings.Contains(err.Error(), "service c of datacenter dc1") {
+		_, _, err := s.Nodes["1c1"].Views.Service(s.T.Context(), "", "c")
+		if err == nil || !strings.Contains(err.Error(), "service c of datacenter dc1") {
 			t.Errorf("the error does not say what is missing: %v", err)
 		}
 	})
@@ -293,17 +273,15 @@ func TestReturnWithoutReport(t *testing.T) {
 		answered := "NOERROR " + client.IP
 		s.Expect("at first", "1s1", "dead.service live.service plain.service", answered)
 		s.Down("1c1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the node fails, and the shorter TTL ends
 		s.Net.CutPort(client.IP, server.IP, 8300)
 		s.Up("1c1")
-		for range 100 {
-			time.Sleep(100 * time.Millisecond)
-			s.Expect("cut off", "1s1", "dead.service live.service", "NXDOMAIN")
-		}
+		s.Consistently(10*time.Second, "cut off", s.Answers("1s1", "dead.service live.service", "NXDOMAIN"))
 		s.Expect("cut off", "1s1", "plain.service", answered)
 		s.Net.HealPort(client.IP, server.IP, 8300)
-		time.Sleep(20 * time.Second) // the longest backoff of the synchronisation
-		s.Expect("connected", "1s1", "live.service plain.service", answered)
+		const longestBackoff = 20 * time.Second // of the synchronisation
+		s.Eventually(longestBackoff, "connected", s.Answers("1s1", "live.service plain.service", answered))
+		s.Settle()
 		s.Expect("connected", "1s1", "dead.service", "NXDOMAIN")
 	})
 }
@@ -327,19 +305,17 @@ func TestReplacedServersLackToken(t *testing.T) {
 			harness.Must(s.T, err)
 		}
 		s.Place("2s1", "web", "10.2.0.1")
-		time.Sleep(time.Minute)
-		s.Expect("at first", "1c1 1c2", "web.service.dc2", "NOERROR 10.2.0.1")
+		s.Eventually(time.Minute, "at first", s.Answers("1c1 1c2", "web.service.dc2", "NOERROR 10.2.0.1"))
 
 		deleted := &rpc.ACLDeleteRequest{ACLWrite: root, ID: "a" + strings.Fields(secrets)[1][1:]}
 		_, err := rpc.Call(s.T.Context(), server.Caller, rpc.ACLTokenDelete, deleted)
 		harness.Must(s.T, err)
-		time.Sleep(5 * time.Second)
-		s.Expect("the token is deleted", "1c2", "web.service.dc2", "SERVFAIL")
+		s.Eventually(5*time.Second, "the token is deleted", s.Answers("1c2", "web.service.dc2", "SERVFAIL"))
 
 		s.Down("1s1")
 		harness.Must(s.T, os.RemoveAll(server.Dir()))
 		s.Up("1s1")
-		time.Sleep(2 * time.Minute)
+		s.Consistently(2*time.Minute, "the name stays", contains(s, "1c1", "web.service.dc2", "10.2.0.1"))
 		s.Expect("the servers are replaced", "1s1", "web.service.dc2", "NOERROR 10.2.0.1")
 		s.Expect("the servers are replaced", "1c1", "web.service.dc2", "NOERROR stale 10.2.0.1")
 	})
@@ -358,13 +334,13 @@ func TestNextServerKnowsToken(t *testing.T) {
 	}
 	lab.WithSites(t, "1s1 2s1 2s2 2s3 2c1", hcl, func(s *lab.Sites) {
 		token := acl.Token{SecretID: secret, Policies: []acl.Link{{Name: "global-management"}}}
-		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: lab.RootToken}}, Set: token})
+		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: s.AsRoot(), Set: token})
 		s.Place("2s1", "web", "10.2.0.1")
 		s.Prepare("2s1", "near", query.Service{Service: "web", Near: "_agent"})
-		s.Await(time.Minute, func() bool { got, _ := s.Ask("2c1", "near.query"); return got == "NOERROR 10.2.0.1" })
+		s.Eventually(time.Minute, "the token works", s.Answers("2c1", "near.query", "NOERROR 10.2.0.1"))
 		s.Distance("1", "2", 150*time.Millisecond)
 		for range harness.Size(20, 90) { // agents move every two to three minutes
-			time.Sleep(20 * time.Second)
+			time.Sleep(20 * time.Second) // the pace of a rare client
 			s.Expect("the primary is far", "2c1", "near.query", "NOERROR 10.2.0.1")
 		}
 	})

@@ -57,15 +57,15 @@ func draw(e *lab.Sites, key, name string, times int) map[string]int {
 	return counts
 }
 
-// gives checks that 100 answers of each agent have the wanted addresses, and no others.
-func gives(e *lab.Sites, when, keys, name string, want ...string) {
-	e.T.Helper()
-	for key := range strings.FieldsSeq(keys) {
-		got := draw(e, key, name, 100)
+// gives looks at whether 100 answers of each agent have the wanted addresses, and no others.
+func gives(e *lab.Sites, keys, name string, want ...string) lab.Look {
+	return e.Each(keys, func(n *lab.Node) error {
+		got := draw(e, n.Key, name, 100)
 		if len(got) != len(want) || slices.ContainsFunc(want, func(addr string) bool { return got[addr] == 0 }) {
-			e.T.Errorf("%s: %s answers %v for %s, want %v", when, key, got, name, want)
+			return fmt.Errorf("it answers %v for %s, want %v", got, name, want)
 		}
-	}
+		return nil
+	})
 }
 
 // TestDrainWithoutPrimary drains dc2 while the primary is down, and lets the drain end at client agents without servers.
@@ -77,31 +77,30 @@ func TestDrainWithoutPrimary(t *testing.T) {
 		e.Place("2s1", "web", in2)
 		e.Place("3s1", "web", in3)
 		policy(e, "web", `"Split": [{"Weight": 1, "Datacenter": "dc2"}, {"Weight": 1, "Datacenter": "dc3"}]`)
-		time.Sleep(5 * time.Second)
-		gives(e, "at first", agents, "web.service", in2, in3)
+		e.AwaitReplication()
+		e.Now("at first", gives(e, agents, "web.service", in2, in3))
 		e.Down("1s1")
-		time.Sleep(30 * time.Second)
-		gives(e, "without the primary", agents, "web.service", in2, in3)
+		time.Sleep(30 * time.Second) // the length of the outage
+		e.Now("without the primary", gives(e, agents, "web.service", in2, in3))
 
 		began := time.Now()
-		end := drain(e, "3c1", "dc2", `{"WholeDatacenter": true, "For": "2m"}`)
-		time.Sleep(time.Until(began.Add(time.Second)))
-		gives(e, "a second after the command", agents, "web.service", in3)
-		gives(e, "with its datacenter", agents, "web.service.dc2", in2)
+		end := drain(e, "3c1", "dc2", `{"WholeDatacenter": true, "For": "1m"}`)
+		e.Eventually(time.Second-time.Since(began), "within a second of the command", gives(e, agents, "web.service", in3))
+		e.Now("with its datacenter", gives(e, agents, "web.service.dc2", in2))
 
-		time.Sleep(time.Minute) // the agents save their names
+		time.Sleep(saveTime)
 		for key := range strings.FieldsSeq(alone) {
 			e.Net.Isolate(e.Nodes[key].IP)
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(lossTime)
 		e.Down("2c2", "3c1")
 		e.Up("2c2", "3c1")
 		time.Sleep(time.Until(end) - 5*time.Second)
-		gives(e, "cut off", agents, "web.service", in3)
+		e.Now("cut off", gives(e, agents, "web.service", in3))
 		time.Sleep(time.Until(end) - time.Millisecond)
-		gives(e, "just before the end", agents, "web.service", in3)
+		e.Now("just before the end", gives(e, agents, "web.service", in3))
 		time.Sleep(time.Until(end))
-		gives(e, "at the end", agents, "web.service", in2, in3)
+		e.Now("at the end", gives(e, agents, "web.service", in2, in3))
 	})
 }
 
@@ -111,14 +110,12 @@ func TestPolicyReachesSecondary(t *testing.T) {
 	lab.WithSites(t, "1s1 2s1 2c1", func(string) string { return `primary_datacenter = "dc1"` }, func(e *lab.Sites) {
 		e.Place("1s1", "web", "10.1.0.1")
 		e.Place("2s1", "web", "10.2.0.1")
-		time.Sleep(time.Second)
-		gives(e, "without a policy", "2c1", "web.service", "10.2.0.1")
+		e.AwaitReplication()
+		e.Now("without a policy", gives(e, "2c1", "web.service", "10.2.0.1"))
 		policy(e, "web", `"Split": [{"Weight": 1, "Datacenter": "dc1"}]`)
-		time.Sleep(time.Second)
-		gives(e, "with a policy", "2c1", "web.service", "10.1.0.1")
+		e.Eventually(time.Second, "with a policy", gives(e, "2c1", "web.service", "10.1.0.1"))
 		policy(e, "web", `"Split": [{"Weight": 1, "Datacenter": "dc1"}, {"Weight": 1}]`)
-		time.Sleep(time.Second)
-		gives(e, "with a changed policy", "2c1", "web.service", "10.1.0.1", "10.2.0.1")
+		e.Eventually(time.Second, "with a changed policy", gives(e, "2c1", "web.service", "10.1.0.1", "10.2.0.1"))
 	})
 }
 
@@ -133,17 +130,16 @@ func TestSteeringNeedsNoNewRight(t *testing.T) {
 		e.Place("1s1", "web", "10.1.0.1")
 		e.Place("2s1", "web", "10.2.0.1")
 		e.Place("2s1", "db", "10.2.0.2")
-		time.Sleep(time.Minute) // the agents' token was unknown so far
-		gives(e, "a service that the token may not read", "2s1 2c1", "db.service", "NXDOMAIN")
+		e.AwaitDNSTokens()
+		e.Now("a service that the token may not read", gives(e, "2s1 2c1", "db.service", "NXDOMAIN"))
 		drain(e, "2s1", "dc2", `{"WholeDatacenter": true, "For": "1h"}`)
-		time.Sleep(time.Second)
-		gives(e, "drained, with nowhere to go", "2s1 2c1", "web.service", "10.2.0.1")
+		e.Settle()
+		e.Now("drained, with nowhere to go", gives(e, "2s1 2c1", "web.service", "10.2.0.1"))
 		policy(e, "*", `"Failover": ["dc1", "dc2"]`)
-		time.Sleep(time.Second)
-		gives(e, "with the defaults", "1s1 1c1 2s1 2c1", "web.service", "10.1.0.1")
+		e.Eventually(time.Second, "with the defaults", gives(e, "1s1 1c1 2s1 2c1", "web.service", "10.1.0.1"))
 		policy(e, "web", `"Split": [{"Weight": 1, "Datacenter": "dc1"}, {"Weight": 1, "Datacenter": "dc2"}]`)
-		time.Sleep(time.Second)
-		gives(e, "with a drained remote leg", "1s1 1c1", "web.service", "10.1.0.1")
+		e.Settle()
+		e.Now("with a drained remote leg", gives(e, "1s1 1c1", "web.service", "10.1.0.1"))
 	})
 }
 
@@ -164,10 +160,10 @@ func TestWarmupFromRegistration(t *testing.T) {
 		}
 		policy(e, "web", `"Weighted": true, "Warmup": "100s"`)
 		e.Place("1s1", "web", warm)
-		time.Sleep(2 * time.Minute)
+		time.Sleep(2 * time.Minute) // its warm-up ends
 		put(e, "1c1", "/v1/agent/service/register", `{"Name": "web", "Address": "`+cold+`", "Check": {"CheckID": "c", "TTL": "1h"}}`)
-		time.Sleep(2 * time.Minute)
-		gives(e, "before its check passes", "1s1 1c1", "web.service", warm)
+		time.Sleep(2 * time.Minute) // a warm-up that began with the registration would end
+		e.Now("before its check passes", gives(e, "1s1 1c1", "web.service", warm))
 		for _, round := range []string{"after the registration", "after a failure"} {
 			put(e, "1c1", "/v1/agent/check/pass/c", "")
 			time.Sleep(5 * time.Second)
@@ -177,7 +173,7 @@ func TestWarmupFromRegistration(t *testing.T) {
 			time.Sleep(50 * time.Second)
 			expect("100 s "+round, 50)
 			put(e, "1c1", "/v1/agent/check/fail/c", "")
-			time.Sleep(time.Second)
+			e.Settle()
 		}
 	})
 }

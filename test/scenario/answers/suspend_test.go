@@ -19,16 +19,15 @@ func TestAnswersAfterSuspend(t *testing.T) {
 		s.Place("2s1", "web", "10.2.0.1")
 		s.Prepare("1s1", "q", query.Service{Service: "web"})
 		for key := range strings.FieldsSeq(agents) {
-			time.Sleep(5 * time.Second)
-			s.Expect("before the suspend of "+key, agents, local, "NOERROR 10.1.0.1")
-			s.Expect("before the suspend of "+key, agents, remote, "NOERROR 10.2.0.1")
-			s.Between(key, "", s.Net.Cut)
+			s.Eventually(5*time.Second, "before the suspend of "+key,
+				s.Answers(agents, local, "NOERROR 10.1.0.1"), s.Answers(agents, remote, "NOERROR 10.2.0.1"))
+			s.Settle()
+			s.Sever(key, "")
 			s.Nodes[key].Power.Suspend(time.Hour)
 			s.Expect("after the suspend", key, local, "NOERROR stale 10.1.0.1")
 			s.Expect("after the suspend", key, remote, "NOERROR stale 10.2.0.1")
-			s.Between(key, "", s.Net.Heal)
+			s.Mend(key, "")
 		}
-		time.Sleep(5 * time.Second)
-		s.Expect("at the end", agents, local, "NOERROR 10.1.0.1")
+		s.Eventually(5*time.Second, "at the end", s.Answers(agents, local, "NOERROR 10.1.0.1"))
 	})
 }

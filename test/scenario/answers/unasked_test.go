@@ -20,13 +20,13 @@ func TestUnaskedNamesBehindHub(t *testing.T) {
 		s.Place("3s1", "db", "10.9.1.3")
 		s.Place("2s1", "db", "10.9.1.2")
 		s.Resolver("geo", `"Redirect": {"Service": "db", "Datacenter": "dc3"}`)
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the full copies arrive and are saved; a query would subscribe to its name
 		s.Down("1s1", "3s1", "2s1", "2c1")
 		s.Up("2c1")
 		s.Expect("without servers", "2c1", "db.service node-db.node", "NOERROR stale 10.9.1.2")
 		s.Expect("without servers", "2c1", "nothing.service", "NXDOMAIN stale")
 		s.Up("2s1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the agent finds its server; the queries below must be the first ones
 		s.Expect("cut off", "2c1 2s1", "web.service.dc1", "NOERROR stale 10.9.0.1")
 		s.Expect("cut off", "2c1 2s1", "db.service.dc3 node-db.node.dc3 geo.service.dc1", "NOERROR stale 10.9.1.3")
 		s.Expect("cut off", "2c1 2s1", "nothing.service.dc3", "SERVFAIL")
