@@ -3,7 +3,6 @@ package zones_test
 import (
 	"fmt"
 	"net"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,6 +19,8 @@ import (
 const (
 	publicServer = "10.9.0.53"
 	withRecursor = `recursors = ["` + publicServer + `"]` + "\n"
+	// saveTime is the time in which an agent writes a new answer to its disk.
+	saveTime = time.Second
 )
 
 // serveOwnAddress runs a DNS server that answers each name with its own address, after a delay. It returns a function that stops it.
@@ -47,19 +48,19 @@ func serveOwnAddress(s *lab.Sites, ip string, delay time.Duration) (stop func())
 	return func() { _ = c.Close(); wg.Wait() }
 }
 
-// expectResolved checks the data of the last record in each answer, or its code if it has no record.
-func expectResolved(s *lab.Sites, when, keys, name, want string) {
-	s.T.Helper()
-	for key := range strings.FieldsSeq(keys) {
-		r := s.Nodes[key].Dig(name, dns.TypeA)
+// resolves looks at the data of the last record in each agent's answer, or at its code if it has no record.
+func resolves(s *lab.Sites, keys, name, want string) lab.Look {
+	return s.Each(keys, func(n *lab.Node) error {
+		r := n.Dig(name, dns.TypeA)
 		got := dns.RcodeToString[r.Rcode]
 		if len(r.Answer) > 0 {
 			got = dns.Field(r.Answer[len(r.Answer)-1], 1)
 		}
 		if got != want {
-			s.T.Errorf("%s: %s answers %s for %s, want %s", when, key, got, name, want)
+			return fmt.Errorf("it answers %s for %s, want %s", got, name, want)
 		}
-	}
+		return nil
+	})
 }
 
 // withDNSToken runs a test under default deny. The agents' DNS token may read services and nodes, and has more rules.
@@ -77,6 +78,7 @@ func withDNSToken(t *testing.T, keys, rules string, test func(s *lab.Sites, acce
 		token := acl.Token{AccessorID: accessor, SecretID: dnsToken, Policies: []acl.Link{{Name: "dns"}}}
 		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: root, Set: token})
 		defer serveOwnAddress(s, publicServer, 700*time.Millisecond)()
+		s.AwaitDNSTokens()
 		test(s, accessor)
 	})
 }
@@ -91,17 +93,16 @@ func TestForwardedZonesReachAllAgents(t *testing.T) {
 		lab.Insist(s, "2c1", rpc.ZoneApply, &rpc.ZoneApplyRequest{
 			Target: rpc.Target{Token: lab.RootToken}, Zone: "ad.example.", Create: true, Settings: &dnszone.Settings{Forward: forward},
 		})
-		time.Sleep(time.Minute)
-		expectResolved(s, "at first", "1s1 1c1 3s1 3c1", "pc.ad.example", "10.9.0.1")
-		expectResolved(s, "at first", "2s1 2c1", "pc.ad.example", "10.9.0.2")
-		expectResolved(s, "with a slow recursor", "1s1 1c1", "saas.service.consul", publicServer)
+		s.Eventually(15*time.Second, "at first",
+			resolves(s, "1s1 1c1 3s1 3c1", "pc.ad.example", "10.9.0.1"), resolves(s, "2s1 2c1", "pc.ad.example", "10.9.0.2"))
+		s.Now("with a slow recursor", resolves(s, "1s1 1c1", "saas.service.consul", publicServer))
 
-		time.Sleep(time.Minute)
+		time.Sleep(saveTime)
 		s.Down("1s1", "2s1", "3s1", "2c1", "3c1")
 		s.Up("2c1")
 		s.Up("3c1")
-		expectResolved(s, "after a restart without servers", "1c1 3c1", "pc.ad.example", "10.9.0.1")
-		expectResolved(s, "after a restart without servers", "2c1", "pc.ad.example", "10.9.0.2")
+		s.Now("after a restart without servers", resolves(s, "1c1 3c1", "pc.ad.example", "10.9.0.1"))
+		s.Now("after a restart without servers", resolves(s, "2c1", "pc.ad.example", "10.9.0.2"))
 	})
 }
 
@@ -112,11 +113,10 @@ func TestPublicNamesOutlastTheToken(t *testing.T) {
 			Target: root, Zone: "example.com.", Create: true, Settings: &dnszone.Settings{FallThrough: true},
 			Changes: []dnszone.Change{zones.Change(s.T, "set intranet.example.com A 10.0.0.80")},
 		})
-		time.Sleep(time.Minute)
-		expectResolved(s, "at first", "1s1 1c1", "intranet.example.com", "10.0.0.80")
+		s.Eventually(15*time.Second, "at first", resolves(s, "1s1 1c1", "intranet.example.com", "10.0.0.80"))
 		lab.Insist(s, "1s1", rpc.ACLTokenDelete, &rpc.ACLDeleteRequest{ACLWrite: rpc.ACLWrite{Target: root}, ID: accessor})
-		time.Sleep(time.Hour)
-		expectResolved(s, "without the token", "1s1 1c1", "intranet.example.com", "SERVFAIL")
-		expectResolved(s, "without the token", "1s1 1c1", "www.example.com", publicServer)
+		time.Sleep(time.Hour) // all caches and idle subscriptions expire
+		s.Now("without the token", resolves(s, "1s1 1c1", "intranet.example.com", "SERVFAIL"))
+		s.Now("without the token", resolves(s, "1s1 1c1", "www.example.com", publicServer))
 	})
 }

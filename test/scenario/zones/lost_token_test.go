@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/agent/tokens"
@@ -28,24 +27,24 @@ func TestZonesStayPrivateWithoutToken(t *testing.T) {
 		const all = "1s1 1c1"
 		setToken := func(secret string) {
 			for key := range strings.FieldsSeq(all) {
-				if err := e.Nodes[key].Tokens.Set(tokens.DNS, secret); err != nil {
-					t.Fatal(err)
-				}
+				e.Must(e.Nodes[key].Tokens.Set(tokens.DNS, secret))
 			}
-			time.Sleep(10 * time.Second)
 		}
 		restart := func() {
+			time.Sleep(saveTime)
 			for key := range strings.FieldsSeq(all) {
 				e.Down(key)
-				synctest.Wait()
 				e.Up(key)
 			}
-			time.Sleep(30 * time.Second)
+			e.Settle()
 		}
-		wantStatus := func(when, state, text string) {
-			code, body := e.Nodes["1c1"].Send(lab.RootToken, "GET "+situation.Path)
-			if code != http.StatusOK || !strings.Contains(body, `"State":"`+state) || !strings.Contains(body, text) {
-				t.Errorf("%s: the status is %s, want %s and %q", when, body, state, text)
+		status := func(state, text string) lab.Look {
+			return func() error {
+				code, body := e.Nodes["1c1"].Send(lab.RootToken, "GET "+situation.Path)
+				if code != http.StatusOK || !strings.Contains(body, `"State":"`+state) || !strings.Contains(body, text) {
+					return fmt.Errorf("the status is %s, want %s and %q", body, state, text)
+				}
+				return nil
 			}
 		}
 		root := rpc.Target{Token: lab.RootToken}
@@ -56,21 +55,20 @@ func TestZonesStayPrivateWithoutToken(t *testing.T) {
 			Target: root, Zone: "ad.example.", Create: true, Settings: &dnszone.Settings{Forward: dnszone.Forward{Servers: []string{"10.9.0.1"}}},
 		})
 		setToken(lab.RootToken)
-		expectResolved(e, "with the token", all, "db.own.example", "10.0.0.80")
+		readable := resolves(e, all, "db.own.example", "10.0.0.80")
+		private := lab.All(resolves(e, all, "db.own.example", "SERVFAIL"), resolves(e, all, "pc.ad.example", "10.9.0.1"))
+		e.Eventually(10*time.Second, "with the token", readable)
 		for _, when := range []string{"after a restart", "after another restart"} {
 			restart()
-			expectResolved(e, when, all, "db.own.example", "SERVFAIL")
-			expectResolved(e, when, all, "pc.ad.example", "10.9.0.1")
-			expectResolved(e, when, all, "www.example.net", publicServer)
-			wantStatus(when, "degraded", "ignore DNS zone own.example")
+			e.Consistently(25*time.Second, when, private)
+			e.Now(when, resolves(e, all, "www.example.net", publicServer), status("degraded", "ignore DNS zone own.example"))
 		}
 		setToken(lab.RootToken)
-		expectResolved(e, "with the token again", all, "db.own.example", "10.0.0.80")
-		wantStatus("with the token again", "healthy", "")
+		e.Eventually(10*time.Second, "with the token again", readable, status("healthy", ""))
 		setToken("")
-		expectResolved(e, "after the token was cleared", all, "db.own.example", "SERVFAIL")
-		expectResolved(e, "after the token was cleared", all, "pc.ad.example", "10.9.0.1")
+		e.Eventually(10*time.Second, "after the token was cleared", private)
+		e.Consistently(10*time.Second, "after the token was cleared", private)
 		setToken("anonymous")
-		expectResolved(e, "with the anonymous token by choice", all, "db.own.example", publicServer)
+		e.Eventually(10*time.Second, "with the anonymous token by choice", resolves(e, all, "db.own.example", publicServer))
 	})
 }

@@ -3,7 +3,6 @@ package zones_test
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/acl"
@@ -36,28 +35,25 @@ func TestOwnNameFollowsFailover(t *testing.T) {
 			lab.Insist(s, "2c1", rpc.ZoneApply, in)
 		}
 		write("set db.corp.example ALIAS db.service.consul")
-		time.Sleep(time.Minute)
-		s.Expect("at first", "2s1 2c1", name, "NOERROR 10.2.0.1")
-		s.Expect("at first", "3s1 3c1", name, "NOERROR 10.3.0.1")
+		s.AwaitDNSTokens()
+		s.Eventually(15*time.Second, "at first", s.Answers("2s1 2c1", name, "NOERROR 10.2.0.1"), s.Answers("3s1 3c1", name, "NOERROR 10.3.0.1"))
 
 		write("set ntp.corp.example A 10.0.0.1", "set@dc3 ntp.corp.example A 10.0.0.3")
-		time.Sleep(time.Second)
-		s.Expect("after a change", "1s1 2c1", "ntp.corp.example.", "NOERROR 10.0.0.1")
-		s.Expect("after a change", "3c1", "ntp.corp.example.", "NOERROR 10.0.0.3")
+		s.Eventually(time.Second, "after a change",
+			s.Answers("1s1 2c1", "ntp.corp.example.", "NOERROR 10.0.0.1"),
+			s.Answers("3c1", "ntp.corp.example.", "NOERROR 10.0.0.3"))
 
 		lab.Insist(s, "2s1", rpc.CatalogDeregister, &rpc.DeregisterRequest{Target: root, Deregistration: catalog.Deregistration{Node: "node-db"}})
-		time.Sleep(time.Second)
-		s.Expect("after the failover", "2c1", name, "NOERROR 10.3.0.1")
+		s.Eventually(time.Second, "after the failover", s.Answers("2c1", name, "NOERROR 10.3.0.1"))
 
-		time.Sleep(time.Minute)
+		time.Sleep(saveTime)
 		s.Down("1s1", "2s1", "3s1", "2c1")
 		s.Up("2c1")
-		synctest.Wait()
-		time.Sleep(10 * time.Second)
-		s.Expect("without servers", "2c1 3c1", name, "NOERROR stale 10.3.0.1")
+		s.Eventually(10*time.Second, "without servers", s.Answers("2c1 3c1", name, "NOERROR stale 10.3.0.1"))
 
 		s.Up("3s1") // it has only the saved rights of its DNS token
-		time.Sleep(time.Minute)
-		s.Expect("without the primary", "3s1 3c1", "ntp.corp.example.", "NOERROR stale 10.0.0.3")
+		known := s.Answers("3s1 3c1", "ntp.corp.example.", "NOERROR stale 10.0.0.3")
+		s.Eventually(time.Minute, "without the primary", known)
+		s.Consistently(time.Minute, "without the primary", known)
 	})
 }

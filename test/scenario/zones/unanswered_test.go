@@ -37,7 +37,10 @@ func TestAgentsThatIgnoreAZone(t *testing.T) {
 			token := acl.Token{SecretID: secret, Policies: []acl.Link{{ID: policy.Policy.ID}}}
 			lab.Insist(e, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: write, Set: token})
 		}
-		time.Sleep(time.Minute)
+		e.AwaitReplication()
+		e.Eventually(time.Minute, "the narrow token works", e.Answers("1s2 1s3 1c1 2c1", "web.service", "NXDOMAIN"))
+		time.Sleep(5 * time.Second) // the client agents retry their subscription to the zones, by which the servers know their tokens
+		e.Settle()
 		e.Down("3s1")
 		synctest.Wait()
 		name := func(key string) string { return e.Nodes[key].Pools.LAN().Local().Name }
@@ -52,14 +55,15 @@ func TestAgentsThatIgnoreAZone(t *testing.T) {
 		}
 		create := func(zone string, servers ...string) string {
 			settings := &dnszone.Settings{Forward: dnszone.Forward{Servers: servers}}
-			return fmt.Sprint(lab.Insist(e, "2c1", rpc.ZoneApply, &rpc.ZoneApplyRequest{Target: root, Zone: zone, Create: true, Settings: settings}).Warnings)
+			in := &rpc.ZoneApplyRequest{Target: root, Zone: zone, Create: true, Settings: settings}
+			return fmt.Sprint(lab.Insist(e, "2c1", rpc.ZoneApply, in).Warnings)
 		}
 		wants("the write", create("corp.example."), inDC1, inDC2, "lacks dns_zone:read", "datacenter dc3")
 		wants("the write", create("ad.example.", "resolver.service.consul"), inDC1, inDC2, "lacks service:read for resolver")
 		if got := create("web.example.", "web.service.consul"); strings.Contains(got, "agents of") {
 			t.Errorf("a forwarded zone needs no dns_zone: %s", got)
 		}
-		time.Sleep(time.Minute)
+		e.Settle()
 		get := func(key, token, path string) string {
 			code, body := e.Nodes[key].Send(token, "GET /v1/internal/dns/"+path)
 			if code != http.StatusOK {
