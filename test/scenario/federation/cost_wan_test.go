@@ -75,9 +75,7 @@ func TestAgentsShareTheWAN(t *testing.T) {
 			return err
 		}
 		for i := range sharedNames {
-			if !c.Await(time.Minute, func() bool { return change(i) == nil }) {
-				t.Fatal("dc2 accepts no writes")
-			}
+			c.Eventually(time.Minute, "a write in dc2", func() error { return change(i) })
 		}
 		// shared returns the smallest and the largest number of names of dc2 that a
 		// server subscribes to.
@@ -92,25 +90,23 @@ func TestAgentsShareTheWAN(t *testing.T) {
 			}
 			return least, most
 		}
-		asks := func(n *lab.Node) bool {
+		asks := func(n *lab.Node) error {
 			for i := range sharedNames {
 				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 				v, _, err := n.Views.Service(ctx, "dc2", name(i))
 				cancel()
 				if err != nil || v == nil {
-					return false
+					return fmt.Errorf("%s lacks %s: %v", n.Key, name(i), err)
 				}
 			}
-			return true
+			return nil
 		}
 		agents := 0
 		add := func() {
 			t.Helper()
 			n := start(lab.Spec{Key: fmt.Sprintf("c%d", agents+1), Memory: true, Join: []string{"s1", "s2", "s3"}, Flags: []string{"-datacenter=dc1"}})
 			agents++
-			if !c.Await(time.Minute, func() bool { return asks(n) }) {
-				t.Fatalf("%s cannot resolve the names after a minute", n.Key)
-			}
+			c.Eventually(time.Minute, "a new agent resolves the names", func() error { return asks(n) })
 		}
 		// cost returns the traffic between the datacenters in a minute with a change
 		// each second.
@@ -158,8 +154,8 @@ func TestAgentsShareTheWAN(t *testing.T) {
 		for _, n := range c.Nodes {
 			if !n.Server {
 				all.Go(func() {
-					if !asks(n) {
-						t.Errorf("%s can no longer resolve all names", n.Key)
+					if err := asks(n); err != nil {
+						t.Error(err)
 					}
 				})
 			}

@@ -1,6 +1,7 @@
 package federation_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -16,18 +17,14 @@ func TestSiteSharesDetourOfHub(t *testing.T) {
 		s.Distance("1", "3", 60*time.Millisecond)
 		s.Distance("2", "3", 30*time.Millisecond)
 		s.PlaceEverywhere()
-		allReach(s, "at the start")
-		s.Between("1", "2", s.Net.Cut)
-		time.Sleep(15 * time.Second)
-		allReach(s, "after the cut")
+		s.Now("at the start", allReach(s))
+		s.Sever("1", "2")
+		time.Sleep(staleTime)
+		s.Eventually(15*time.Second-staleTime, "after the cut", allReach(s))
 		s.Place("1s1", "db", "10.9.1.1")
-		time.Sleep(time.Second)
-		s.Expect("after a change", "4s1 5c1", "db.service.dc1", "NOERROR 10.9.1.1")
-		for range 600 {
-			s.Expect("at the end of the chain", "5c1", "db.service.dc1", "NOERROR 10.9.1.1")
-			time.Sleep(100 * time.Millisecond)
-		}
-		allReach(s, "when gossip has settled")
+		s.Eventually(time.Second, "after a change", s.Answers("4s1 5c1", "db.service.dc1", "NOERROR 10.9.1.1"))
+		s.Consistently(time.Minute, "at the end of the chain", s.Answers("5c1", "db.service.dc1", "NOERROR 10.9.1.1"))
+		s.Now("when gossip has settled", allReach(s))
 	})
 }
 
@@ -37,23 +34,26 @@ func TestRelaysFormNoLoop(t *testing.T) {
 	lab.WithSites(t, "1s1 2s1 3s1 4s1", nil, func(s *lab.Sites) {
 		s.PlaceEverywhere()
 		for _, pair := range [][2]string{{"1", "3"}, {"1", "4"}, {"2", "4"}} {
-			s.Between(pair[0], pair[1], s.Net.Cut)
+			s.Sever(pair[0], pair[1])
 		}
-		time.Sleep(15 * time.Second)
-		allReach(s, "in a line")
-		s.Between("2", "4", s.Net.Heal)
-		time.Sleep(15 * time.Second)
-		s.Between("1", "2", s.Net.Cut)
-		time.Sleep(15 * time.Second)
-		for _, key := range []string{"2s1", "3s1", "4s1"} {
-			before, _ := s.Nodes[key].Views.Stats("dc1")
-			time.Sleep(5 * time.Second)
-			if now, _ := s.Nodes[key].Views.Stats("dc1"); now.Connected || now.Sessions != before.Sessions {
-				s.T.Errorf("%s still finds a relay for dc1: %+v", key, now)
+		time.Sleep(staleTime)
+		s.Eventually(15*time.Second-staleTime, "in a line", allReach(s))
+		s.Mend("2", "4")
+		time.Sleep(15 * time.Second) // dc2 and dc4 retry the direct path, which closes the ring
+		s.Sever("1", "2")
+		time.Sleep(15 * time.Second) // the deadline for giving up all relays
+		before := map[string]uint64{}
+		for _, n := range s.Running(true) {
+			stats, _ := n.Views.Stats("dc1")
+			before[n.Key] = stats.Sessions
+		}
+		s.Consistently(15*time.Second, "without a source", s.Each("2s1 3s1 4s1", func(n *lab.Node) error {
+			if now, _ := n.Views.Stats("dc1"); now.Connected || now.Sessions != before[n.Key] {
+				return fmt.Errorf("it still finds a relay for dc1: %+v", now)
 			}
-		}
-		s.Between("1", "4", s.Net.Heal)
-		time.Sleep(15 * time.Second)
-		allReach(s, "from the other end")
+			return nil
+		}))
+		s.Mend("1", "4")
+		s.Eventually(15*time.Second, "from the other end", allReach(s))
 	})
 }

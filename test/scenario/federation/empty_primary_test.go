@@ -1,6 +1,8 @@
 package federation_test
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -34,25 +36,34 @@ func TestEmptyPrimary(t *testing.T) {
 			_, err = rpc.Call(t.Context(), p.Caller, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e})
 			harness.Must(t, err)
 		}
-		want := func(when string, entries int, stopped bool) {
-			t.Helper()
-			time.Sleep(90 * time.Second)
-			out, err := rpc.Call(t.Context(), secondary[0].Caller, rpc.ConfigList, &rpc.ConfigListRequest{})
-			harness.Must(t, err)
-			status, err := rpc.Call(t.Context(), secondary[0].Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{})
-			harness.Must(t, err)
-			if len(out.Entries) != entries || status.Primary.ReplicationStopped != stopped {
-				t.Errorf("%s: %d config entries, %+v", when, len(out.Entries), status.Primary)
+		const period = 90 * time.Second // longer than a blocking query of the replication
+		has := func(entries int, stopped bool) lab.Look {
+			return func() error {
+				out, errList := rpc.Call(t.Context(), secondary[0].Caller, rpc.ConfigList, &rpc.ConfigListRequest{})
+				status, errStatus := rpc.Call(t.Context(), secondary[0].Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{})
+				if err := errors.Join(errList, errStatus); err != nil {
+					return err
+				}
+				if len(out.Entries) != entries || status.Primary.ReplicationStopped != stopped {
+					return fmt.Errorf("%d config entries, %+v; want %d, stopped: %t", len(out.Entries), status.Primary, entries, stopped)
+				}
+				return nil
 			}
 		}
+		keepsCopies := func(when string) {
+			t.Helper()
+			c.Consistently(period, when, hasEntries(&lab.Sites{Cluster: c}, "s1 s2 s3", "one"))
+			c.Now(when, has(1, true))
+		}
 		write("one")
-		want("at first", 1, false)
+		c.Eventually(period, "at first", has(1, false))
+		c.Settle()
 		archive, err := os.Create(filepath.Join(t.TempDir(), "dc1.snap"))
 		harness.Must(t, err)
 		harness.Must(t, p.Store.Save(t.Context(), func(uint64) (io.Writer, error) { return archive, nil }), archive.Close())
 
 		harness.Must(t, c.Stop(p), os.RemoveAll(p.Dir()), c.Start(p))
-		want("empty primary", 1, true)
+		keepsCopies("empty primary")
 		logged := 0
 		for _, n := range secondary {
 			logged += n.Logs.FilterMessageSnippet("replication from the primary datacenter is stopped").Len()
@@ -62,13 +73,13 @@ func TestEmptyPrimary(t *testing.T) {
 		}
 		for _, n := range secondary {
 			harness.Must(t, c.Stop(n), c.Start(n))
-			time.Sleep(5 * time.Second)
+			c.Settle("s")
 		}
-		want("secondary restarted", 1, true)
+		keepsCopies("secondary restarted")
 
 		p.Args = append(p.Args, "-restore="+archive.Name())
 		harness.Must(t, c.Stop(p), os.RemoveAll(p.Dir()), c.Start(p))
 		write("two")
-		want("restored", 2, false)
+		c.Eventually(period, "restored", has(2, false))
 	})
 }

@@ -42,7 +42,7 @@ func TestFederationOverview(t *testing.T) {
 		}
 		s.Distance("1", "2", 40*time.Millisecond)
 		s.Distance("2", "3", 20*time.Millisecond)
-		time.Sleep(30 * time.Second)
+		s.AwaitReplication()
 		out := want("healthy", "1c1", "dc1 ok local, dc2 ok direct, dc3 ok direct")
 		dc2 := out.Datacenters[1]
 		if *dc2.RTT != 40*time.Millisecond || *dc2.NamesAge > 2*time.Second || dc2.Primary != "dc1" || dc2.Replication.Lag != 0 ||
@@ -50,15 +50,15 @@ func TestFederationOverview(t *testing.T) {
 			s.T.Errorf("healthy: %+v", out)
 		}
 
-		s.Between("1", "3", s.Net.Cut)
-		time.Sleep(2 * time.Minute)
+		s.Sever("1", "3")
+		time.Sleep(2 * time.Minute) // gossip gives up on the direct path
 		out = want("hub and spoke", "1c1", "dc1 ok local, dc2 ok direct, dc3 ok relayed 2s1 dc2")
 		if dc3 := out.Datacenters[2]; *dc3.RTT != 60*time.Millisecond || dc3.Replication == nil {
 			s.T.Errorf("hub and spoke: %+v", dc3)
 		}
 
-		s.Between("2", "3", s.Net.Cut)
-		time.Sleep(time.Minute)
+		s.Sever("2", "3")
+		time.Sleep(time.Minute) // the age and the lag that the overview must show
 		out = want("cut off", "1c1", "dc1 ok local, dc2 ok direct, dc3 lost none")
 		if dc3 := out.Datacenters[2]; dc3.RTT != nil || *dc3.NamesAge < 59*time.Second || dc3.Replication != nil {
 			s.T.Errorf("cut off: %+v", dc3)
@@ -70,7 +70,7 @@ func TestFederationOverview(t *testing.T) {
 		}
 
 		s.Net.HealAll()
-		time.Sleep(7 * time.Second)
+		time.Sleep(7 * time.Second) // dc3 is current, but not yet for the 10 s of rule R2
 		if _, got := overview(s, "1s1", 2*time.Second); !strings.Contains(got, "dc3 recovering") {
 			s.T.Errorf("healed: %s", got)
 		}
@@ -85,7 +85,7 @@ func TestFederationOverviewOfLagAndLostLeader(t *testing.T) {
 			acl { enabled = true, default_policy = "deny", tokens { initial_management = %[1]q, agent = %[1]q, dns = %[1]q } }`, lab.RootToken)
 	}
 	lab.WithSites(t, "1s1 1s2 1s3 2s1", hcl, func(s *lab.Sites) {
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the lag that the overview must show
 		out, got := overview(s, "1s2", time.Second)
 		// dc2 cannot check tokens at first, so a server may have turned to a relay, where it stays.
 		if !strings.HasPrefix(got, "dc1 ok local, dc2 ok ") || out.Datacenters[1].Replication.Lag < time.Minute || len(out.Problems) != 1 ||
@@ -94,11 +94,11 @@ func TestFederationOverviewOfLagAndLostLeader(t *testing.T) {
 		}
 		s.Net.Isolate(s.Nodes["1s1"].IP)
 		s.Net.Isolate(s.Nodes["1s3"].IP)
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the length of the outage: dc1 is not yet lost
 		if out, got = overview(s, "1s2", rpc.OverviewWait); !strings.HasPrefix(got, "dc1 no leader local, dc2 ok") || len(out.Notes) != 2 {
 			s.T.Errorf("without a leader: %s: %+v", got, out)
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // now it is (R2)
 		if _, got = overview(s, "2s1", time.Second); !strings.HasPrefix(got, "dc2 ok local, dc1 lost") {
 			s.T.Errorf("the primary has no leader: %s", got)
 		}
@@ -117,33 +117,37 @@ func TestFederationOverviewOfServerToken(t *testing.T) {
 	lab.WithSites(t, "1s1 2s1 2c1", hcl, func(s *lab.Sites) {
 		want := func(when, problem string) {
 			s.T.Helper()
-			time.Sleep(time.Minute)
-			out, _ := overview(s, "2c1", time.Second)
-			if got := fmt.Sprint(out.Problems); !strings.Contains(got, problem) || len(out.Problems) > 1 {
-				s.T.Errorf("%s: the problems are %s, want %q", when, got, problem)
-			}
+			s.Eventually(time.Minute, when, func() error {
+				out, _ := overview(s, "2c1", time.Second)
+				if got := fmt.Sprint(out.Problems); !strings.Contains(got, problem) || len(out.Problems) > 1 {
+					return fmt.Errorf("the problems are %s, want %q", got, problem)
+				}
+				return nil
+			})
 		}
-		const all = `node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }`
-		policy := lab.Insist(s, "1s1", rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: s.AsRoot(), Set: acl.Policy{Name: "dns", Rules: all}}).Policy
+		s.AwaitReplication()
+		wide := acl.Policy{Name: "dns", Rules: lab.ReadAll}
+		policy := lab.Insist(s, "1s1", rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: s.AsRoot(), Set: wide}).Policy
 		s.Place("1s1", "web", "10.9.0.1")
 		want("before the token exists", "dc1: its names are SERVFAIL, because the DNS token of a server is not valid there")
 
 		token := acl.Token{SecretID: lab.VictimSecret, Policies: []acl.Link{{ID: policy.ID}}}
 		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: s.AsRoot(), Set: token})
 		want("when it exists, without a lookup", "[]")
+		s.Settle()
 		s.Expect("when it exists", "2c1", "web.service.dc1", "NOERROR 10.9.0.1")
 
 		narrow := *policy
 		narrow.Rules = `node_prefix "" { policy = "read" }`
 		lab.Insist(s, "1s1", rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: s.AsRoot(), Set: narrow})
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // the deadline of a revocation; the query below must be the first one
 		s.Expect("when it reads too little", "2c1", "db.service.dc1", "SERVFAIL")
 		want("when it reads too little", "may not read all services and nodes")
 		if _, _, err := s.Nodes["2c1"].Views.Service(s.T.Context(), "dc1", "db"); !strings.Contains(fmt.Sprint(err), "token of the server") {
 			s.T.Errorf("the client agent's error is %v", err)
 		}
 
-		narrow.Rules = all
+		narrow.Rules = lab.ReadAll
 		lab.Insist(s, "1s1", rpc.ACLPolicySet, &rpc.ACLPolicySetRequest{ACLWrite: s.AsRoot(), Set: narrow})
 		want("when it reads all again", "[]")
 	})

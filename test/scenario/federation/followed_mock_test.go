@@ -51,7 +51,10 @@ const oldIP, oldIP2 = "10.9.0.1", "10.9.0.2"
 // newOldConsul starts a mock at two addresses, with the recorded service "web": 10.0.0.1 is passing,
 // 10.0.0.2 warning and 10.0.0.3 critical.
 func newOldConsul(c *lab.Cluster) *oldConsul {
-	o := &oldConsul{nodes: map[string]*oldNode{}, index: 1000, answers: map[string]*oldAnswer{}, changed: make(chan struct{}), requests: map[string]int{}}
+	o := &oldConsul{
+		nodes: map[string]*oldNode{}, index: 1000, answers: map[string]*oldAnswer{},
+		changed: make(chan struct{}), requests: map[string]int{},
+	}
 	var script struct {
 		Steps []struct {
 			Name, Path, Body string
@@ -183,7 +186,7 @@ func (o *oldConsul) instances(service string) []jsonObject {
 	return out
 }
 
-// dig returns what programs of the old cluster find, as labNode.ask does.
+// dig returns what programs of the old cluster find, in the format of addressesOf.
 func (o *oldConsul) dig(service string) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -262,7 +265,8 @@ func (o *oldConsul) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		o.locked(func() { o.blocking++; o.peak = max(o.peak, o.blocking) })
 		defer o.locked(func() { o.blocking-- })
 		wait, _ := time.ParseDuration(r.FormValue("wait"))
-		for first, end := a.index, time.Now().Add(wait); a.index >= first && a.index <= after && time.Now().Before(end); a, changed = o.answer(r.URL.Path) {
+		first, end := a.index, time.Now().Add(wait)
+		for ; a.index >= first && a.index <= after && time.Now().Before(end); a, changed = o.answer(r.URL.Path) {
 			select {
 			case <-changed:
 			case <-time.After(time.Until(end)):

@@ -75,22 +75,33 @@ func addressesOf(n *lab.Node, name string) string {
 	return strings.Join(slices.Compact(out), " ")
 }
 
-// want waits until all agents give an answer.
-func (b *beside) want(within time.Duration, name, want string) {
-	b.T.Helper()
-	var got string
-	if !b.Await(within, func() bool {
-		return !slices.ContainsFunc(b.Running(false), func(n *lab.Node) bool { got = n.Key + ": " + addressesOf(n, name); return got != n.Key+": "+want })
-	}) {
-		b.T.Fatalf("%s at %s, want %q; %s", name, got, want, b.status())
+// answers looks at whether all agents give an answer.
+func (b *beside) answers(name, want string) lab.Look {
+	return func() error {
+		for _, n := range b.Running(false) {
+			if got := addressesOf(n, name); got != want {
+				return fmt.Errorf("%s answers %q for %s, want %q", n.Key, got, name, want)
+			}
+		}
+		return nil
 	}
 }
 
+// want waits until all agents give an answer.
+func (b *beside) want(within time.Duration, name, want string) {
+	b.T.Helper()
+	b.Eventually(within, "the new cluster", b.answers(name, want))
+}
+
+// wantThere waits until programs of the old cluster find these addresses.
 func (b *beside) wantThere(within time.Duration, service, want string) {
 	b.T.Helper()
-	if !b.Await(within, func() bool { return b.old.dig(service) == want }) {
-		b.T.Fatalf("the old cluster has %q for %s, want %q; %s", b.old.dig(service), service, want, b.status())
-	}
+	b.Eventually(within, "the old cluster", func() error {
+		if got := b.old.dig(service); got != want {
+			return fmt.Errorf("it has %q for %s, want %q", got, service, want)
+		}
+		return nil
+	})
 }
 
 func (b *beside) status() string {
@@ -99,9 +110,12 @@ func (b *beside) status() string {
 
 func (b *beside) wantProblem(text string) {
 	b.T.Helper()
-	if !b.Await(15*time.Second, func() bool { return strings.Contains(b.status(), text) }) {
-		b.T.Fatalf("the status lacks %q: %s", text, b.status())
-	}
+	b.Eventually(15*time.Second, "a problem is reported", func() error {
+		if got := b.status(); !strings.Contains(got, text) {
+			return fmt.Errorf("the status lacks %q: %s", text, got)
+		}
+		return nil
+	})
 }
 
 // reload replaces the servers' federation block.
@@ -138,12 +152,18 @@ func (b *beside) always(what string, ok func() bool) (stop func()) {
 // awaitReplication waits until all servers have the leader's log.
 func (b *beside) awaitReplication() {
 	b.T.Helper()
-	if !b.Await(2*time.Second, func() bool {
+	b.Eventually(2*time.Second, "the servers catch up", func() error {
 		leader := b.Leader()
-		return leader != nil && !slices.ContainsFunc(b.Running(true), func(n *lab.Node) bool { return n.Store.Index() < leader.Store.Index() })
-	}) {
-		b.T.Fatal("a server does not catch up with the leader")
-	}
+		if leader == nil {
+			return errors.New("no server leads")
+		}
+		for _, n := range b.Running(true) {
+			if got, want := n.Store.Index(), leader.Store.Index(); got < want {
+				return fmt.Errorf("%s has the index %d, want %d", n.Key, got, want)
+			}
+		}
+		return nil
+	})
 }
 
 // TestFollowedUnderFaults changes a service every three seconds, while the source and the servers
@@ -214,6 +234,8 @@ func TestFollowedServiceMoves(t *testing.T) {
 	t.Parallel()
 	bothNames(t, func(t *testing.T, dc string) {
 		b := newBeside(t, dc, 3)
+		// Names below "all" are stale while an agent's list of datacenters may be incomplete.
+		b.want(lab.Recovery, "web.service.all", recordedWeb)
 		b.old.place("c", "10.3.0.1", "db", "passing") // the node has this name on both sides
 		b.want(time.Minute, "db.service.any", "10.3.0.1")
 		stop := b.always("both sides find db", func() bool {
@@ -267,14 +289,20 @@ func TestFollowedUnpublish(t *testing.T) {
 		b := newBeside(t, "dc1", 1)
 		b.register("db")
 		b.wantThere(15*time.Second, "db", "10.2.0.9")
+		shows := func(published int, unknown bool) lab.Look {
+			return func() error {
+				out, err := rpc.Call(t.Context(), b.client.Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{})
+				b.Must(err)
+				if s := out.Followed[0]; s.Published != published || s.PublishedUnknown != unknown {
+					return fmt.Errorf("%+v, want %d published, unknown %t", s, published, unknown)
+				}
+				return nil
+			}
+		}
 		want := func(published int, unknown bool) {
 			t.Helper()
-			time.Sleep(15 * time.Second)
-			out, err := rpc.Call(t.Context(), b.client.Caller, rpc.FederationStatus, &rpc.FederationStatusRequest{})
-			b.Must(err)
-			if s := out.Followed[0]; s.Published != published || s.PublishedUnknown != unknown {
-				t.Errorf("%+v, want %d published, unknown %t", s, published, unknown)
-			}
+			b.Eventually(15*time.Second, "the status changes", shows(published, unknown))
+			b.Consistently(15*time.Second, "the status stays", shows(published, unknown))
 		}
 		b.old.refuse("nodes", 503, "")
 		b.reload(followBlock("dc1", "publish = false"))
@@ -299,7 +327,7 @@ func TestFollowedMachineJoins(t *testing.T) {
 		defer stop()
 		b.Must(b.Start(b.Add(lab.Spec{Key: "m", IP: "10.3.0.1", Join: []string{"s0"}})))
 		b.want(15*time.Second, "m-old.node", "10.3.0.1")
-		time.Sleep(time.Second)
+		b.Settle()
 		stop()
 		if _, n, services := b.Leader().Store.State().NodeServices(nil, "m"); n.ID == "" || n.Meta[catalog.MetaFollowed] != "" || len(services) > 0 {
 			t.Errorf("the agent's node is %v with %v", n, services)
@@ -326,14 +354,18 @@ func TestFollowedReads(t *testing.T) {
 		}
 		first := health(root, 0)
 		time.AfterFunc(5*time.Second, func() { b.old.deregister(oldRequest{Node: "n3"}) })
-		if next := health(root, first.Index); len(first.Instances) != 3 || len(next.Instances) != 2 || next.NotModified || len(health("", 0).Instances) > 0 {
+		next := health(root, first.Index)
+		if len(first.Instances) != 3 || len(next.Instances) != 2 || next.NotModified || len(health("", 0).Instances) > 0 {
 			t.Errorf("first %v, then %v, without a token %v", first, next, health("", 0))
 		}
 		stranger := b.Add(lab.Spec{Key: "stranger", Join: []string{"s0"}, Flags: []string{"-hcl=acl { enabled = true }"}})
 		b.Must(b.Start(stranger))
-		if !b.Await(time.Minute, func() bool { return addressesOf(stranger, "web.service."+dc) == "" }) {
-			t.Errorf("an agent without a token gets %q", addressesOf(stranger, "web.service."+dc))
-		}
+		b.Eventually(time.Minute, "an agent without a token", func() error {
+			if got := addressesOf(stranger, "web.service."+dc); got != "" {
+				return fmt.Errorf("it gets %q, want nothing", got)
+			}
+			return nil
+		})
 		b.Must(b.Leave(stranger))
 		if _, err := rpc.Call(t.Context(), b.client.Caller, rpc.KeyGet,
 			&rpc.KeyGetRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: dc, Token: root}},
@@ -341,15 +373,15 @@ func TestFollowedReads(t *testing.T) {
 			t.Errorf("reading a key: %v", err)
 		}
 		_, err := rpc.Call(t.Context(), b.client.Caller, rpc.QueryApply, &rpc.QueryApplyRequest{
-			Target: rpc.Target{Token: root}, Query: &query.Query{Name: "q", Service: query.Service{Service: "web", Failover: query.Failover{NearestN: 1}}},
+			Target: rpc.Target{Token: root},
+			Query:  &query.Query{Name: "q", Service: query.Service{Service: "web", Failover: query.Failover{NearestN: 1}}},
 		})
 		b.Must(err)
 		b.want(time.Second, "q.query", recordedWeb)
 		b.want(time.Second, "n1.node."+dc, "10.0.0.1")
 
 		b.old.refuse("/", 503, "")
-		time.Sleep(900 * time.Millisecond)
-		b.want(0, "web.service."+dc, recordedWeb)
+		b.Consistently(900*time.Millisecond, "not yet stale", b.answers("web.service."+dc, recordedWeb))
 		b.want(1200*time.Millisecond, "web.service."+dc, recordedWeb+" stale")
 		b.want(0, "n1.node."+dc, "10.0.0.1 stale")
 		b.want(time.Second, "q.query", recordedWeb+" stale")
@@ -357,8 +389,8 @@ func TestFollowedReads(t *testing.T) {
 			b.Must(b.Stop(n))
 			b.Must(b.Start(n))
 		}
-		time.Sleep(30 * time.Second)
-		b.want(time.Second, "web.service."+dc, recordedWeb+" stale")
+		b.want(30*time.Second, "web.service."+dc, recordedWeb+" stale")
+		b.Consistently(30*time.Second, "after the restart", b.answers("web.service."+dc, recordedWeb+" stale"))
 		b.old.setFault(nil)
 		b.want(10*time.Second, "web.service."+dc, recordedWeb)
 	})
@@ -397,7 +429,8 @@ func TestFollowedBadInput(t *testing.T) {
 			b.wantProblem("as JSON")
 		},
 		"older version": func(b *beside) {
-			b.old.setFault(answer(db, "X", `[{"Node":{"Node":"a","Address":"10.4.0.1"},"Service":{"Service":"db","Tags":null,"ProxyDestination":""},"Checks":null},
+			b.old.setFault(answer(db, "X", `[
+				{"Node":{"Node":"a","Address":"10.4.0.1"},"Service":{"Service":"db","Tags":null,"ProxyDestination":""},"Checks":null},
 				{"Node":{"Node":"b","Address":"10.4.0.2"},"Service":{"ID":"db","Service":"db"},"Checks":[{"CheckID":"c","Status":"unknown"}]}, null]`))
 			wake(b)
 			b.want(2*time.Second, "db.service", "10.4.0.1")
@@ -429,7 +462,7 @@ func TestFollowedBadInput(t *testing.T) {
 			b.old.refuse(db, 429, "rate limit exceeded")
 			wake(b)
 			b.wantProblem("raise the limits")
-			time.Sleep(time.Minute)
+			time.Sleep(time.Minute) // the period in which requests are counted
 			b.old.locked(func() {
 				if b.old.requests[db] > 25 {
 					b.T.Errorf("%d requests", b.old.requests[db])
@@ -455,14 +488,14 @@ func TestFollowedBadInput(t *testing.T) {
 				for i := range 130 {
 					b.old.place("many", "10.5.0.1", fmt.Sprint("svc", i), status)
 				}
-				time.Sleep(3 * time.Second)
+				deadline := time.Now().Add(3 * time.Second)
 				for i := range 130 {
-					b.want(0, fmt.Sprintf("svc%d.service", i), b.old.dig("svc0"))
+					b.want(time.Until(deadline), fmt.Sprintf("svc%d.service", i), b.old.dig("svc0"))
 				}
 			}
 			b.old.locked(func() { clear(b.old.requests) })
 			before := b.Leader().Store.State().OverviewIndex(nil)
-			time.Sleep(10 * time.Second)
+			time.Sleep(10 * time.Second) // the period in which requests are counted
 			b.old.locked(func() {
 				if pings := b.old.requests["/v1/status/leader"]; b.old.peak > 100 || b.old.peak < 80 ||
 					pings != 10 || before != b.Leader().Store.State().OverviewIndex(nil) {

@@ -31,7 +31,7 @@ func TestFollowedHiddenWithoutHeader(t *testing.T) {
 			return true
 		})
 		for range 2 { // the second time with a new follower
-			time.Sleep(35 * time.Second)
+			time.Sleep(35 * time.Second) // the blocking queries end, and the follower reads the empty answers
 			b.want(0, "web.service", recordedWeb+" stale")
 			b.want(0, "idle.node", "10.3.0.1 stale")
 			b.wantProblem("ACLs of the followed datacenter hide")
@@ -55,7 +55,7 @@ func TestFollowedFirstReadFails(t *testing.T) {
 		b := newBeside(t, "old", 1)
 		b.old.place("m", "10.3.0.1", "db", "passing")
 		b.Must(b.Stop(b.Nodes["s0"]))
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // the mock ends the requests of the stopped server
 		var down atomic.Bool
 		b.old.setFault(func(w http.ResponseWriter, r *http.Request) bool {
 			fails := down.Load() || (strings.HasPrefix(r.URL.Path, "/v1/health/service/") && !r.URL.Query().Has("index"))
@@ -66,8 +66,8 @@ func TestFollowedFirstReadFails(t *testing.T) {
 			return fails
 		})
 		b.Must(b.Start(b.Nodes["s0"]))
-		time.Sleep(30 * time.Second)
-		b.want(time.Second, "web.service.old", recordedWeb+" stale")
+		b.want(30*time.Second, "web.service.old", recordedWeb+" stale")
+		b.Consistently(30*time.Second, "with an incomplete copy", b.answers("web.service.old", recordedWeb+" stale"))
 		b.old.refuse("/v1/health/service/db", http.StatusBadGateway, "")
 		b.want(time.Minute, "web.service.old", recordedWeb)
 	})
@@ -81,16 +81,11 @@ func TestUnaskedNamesOfFollowed(t *testing.T) {
 		b.old = newOldConsul(b.Cluster)
 		server := b.Add(lab.Spec{Key: "s0", IP: "10.2.0.1", Server: true, Expect: 1, Flags: []string{followBlock("old", `token = "first"`)}})
 		b.Must(b.Start(server))
-		time.Sleep(20 * time.Second)
+		time.Sleep(20 * time.Second) // the full copy arrives and is saved; a query would subscribe to its name
 		b.Must(b.Kill(server))
 		b.Net.Cut(server.IP, oldIP)
 		b.Net.Cut(server.IP, oldIP2)
 		b.Must(b.Start(server))
-		for range 3 {
-			if got := addressesOf(server, "web.service.old"); got != recordedWeb+" stale" {
-				t.Errorf("got %q", got)
-			}
-			time.Sleep(10 * time.Second)
-		}
+		b.Consistently(20*time.Second, "after the restart", b.answers("web.service.old", recordedWeb+" stale"))
 	})
 }

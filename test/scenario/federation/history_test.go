@@ -43,7 +43,7 @@ func TestUndoRecordsInSecondary(t *testing.T) {
 		created := servertest.ZoneWrite(s.T, "z.example.", "set a.z.example A 10.0.0.1")
 		created.Create = true
 		lab.Insist(s, "2c1", rpc.ZoneApply, created)
-		time.Sleep(1234 * time.Millisecond)
+		time.Sleep(1234 * time.Millisecond) // the time of the undo lies between the writes, and is no whole second
 		synctest.Wait()
 		since := time.Now().UnixMilli()
 		lab.Insist(s, "2c1", rpc.ZoneApply, servertest.ZoneWrite(s.T, "z.example.", "delete a.z.example"))

@@ -20,7 +20,7 @@ func migrateToNewCluster(s *lab.Sites, from string) (leftOut []string) {
 	s.T.Helper()
 	s.Add(lab.Spec{Key: "9s1", Server: true, Expect: 1, Flags: []string{"-datacenter=dc9", "-hcl=" + lab.RootedIn}})
 	s.Up("9s1")
-	time.Sleep(10 * time.Second)
+	s.Settle("9")
 	ctx := s.T.Context()
 	side := func(key string) *clustercopy.Cluster {
 		client := &consulhttp.Client{URL: lab.URL, Token: lab.RootToken, Transport: s.Nodes[key].Transport()}
@@ -43,7 +43,7 @@ func migrateToNewCluster(s *lab.Sites, from string) (leftOut []string) {
 	return leftOut
 }
 
-// wantMigrated checks that a migration copies or names each object that createEachKind made with the name.
+// wantMigrated checks that a migration copies or names each object that CreateEachKind made with the name.
 func wantMigrated(s *lab.Sites, from, name string) {
 	s.T.Helper()
 	leftOut := migrateToNewCluster(s, from)

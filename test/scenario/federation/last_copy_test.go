@@ -28,12 +28,12 @@ const (
 	serviceRules  = `service_prefix "" { policy = "read" intentions = "read" }` + "\n"
 )
 
-// oneOfEach is what a datacenter saves when it loses the objects of createEachKind.
+// oneOfEach is what a datacenter saves when it loses the objects of CreateEachKind.
 func oneOfEach() []string {
 	return []string{"created config-entry", "created dns-zone", "created policy", "created role", "created token", "created tsig-key"}
 }
 
-// kindsNamed returns the kinds of which a server has the object that createEachKind made with the name.
+// kindsNamed returns the kinds of which a server has the object that CreateEachKind made with the name.
 func kindsNamed(s *lab.Sites, key, name string) (kinds []string) {
 	st := s.Nodes[key].Store.State()
 	policy := st.ACLs(nil).PolicyNamed(name)
@@ -55,21 +55,57 @@ func kindsNamed(s *lab.Sites, key, name string) (kinds []string) {
 	return kinds
 }
 
-// wantEachKind waits until the servers have all objects that createEachKind made with the name, or none of them.
-func wantEachKind(s *lab.Sites, keys, name string, all bool) {
-	s.T.Helper()
+// hasEachKind looks at whether the servers have all objects that CreateEachKind made with the name, or none of them.
+func hasEachKind(s *lab.Sites, keys, name string, all bool) lab.Look {
 	var want []string
 	if all {
 		want = oneOfEach()
 	}
-	for key := range strings.FieldsSeq(keys) {
-		if !s.Await(2*time.Minute, func() bool { return slices.Equal(kindsNamed(s, key, name), want) }) {
-			s.T.Fatalf("of %q, %s has %v, want %v", name, key, kindsNamed(s, key, name), want)
+	return s.Each(keys, func(n *lab.Node) error {
+		if got := kindsNamed(s, n.Key, name); !slices.Equal(got, want) {
+			return fmt.Errorf("of %q, it has %v, want %v", name, got, want)
 		}
-	}
+		return nil
+	})
 }
 
-// wantSaved checks that a server has saved and reported all objects of createEachKind, with their secrets and records.
+func wantEachKind(s *lab.Sites, keys, name string, all bool) {
+	s.T.Helper()
+	s.Eventually(2*time.Minute, "each kind replicates", hasEachKind(s, keys, name, all))
+}
+
+// wantZone waits until the servers have the zone and the TSIG key that CreateZone made with the name.
+func wantZone(s *lab.Sites, keys, name string) {
+	s.T.Helper()
+	s.Eventually(5*time.Second, "the zone replicates", s.Each(keys, func(n *lab.Node) error {
+		if got := kindsNamed(s, n.Key, name); !slices.Equal(got, []string{"created dns-zone", "created tsig-key"}) {
+			return fmt.Errorf("of %q, it has %v, want a zone and a key", name, got)
+		}
+		return nil
+	}))
+}
+
+func replicationStopped(s *lab.Sites, keys string) lab.Look {
+	return s.Each(keys, func(n *lab.Node) error {
+		if !n.Operations.Replicator.ReplicationStopped() {
+			return errors.New("it goes on copying from its primary")
+		}
+		return nil
+	})
+}
+
+// wantLeader waits until a server leads its datacenter.
+func wantLeader(s *lab.Sites, key string) {
+	s.T.Helper()
+	s.Eventually(lab.Recovery, "an election", func() error {
+		if !s.Nodes[key].Store.IsLeader() {
+			return fmt.Errorf("%s does not lead", key)
+		}
+		return nil
+	})
+}
+
+// wantSaved checks that a server has saved and reported all objects of CreateEachKind, with their secrets and records.
 func wantSaved(s *lab.Sites, key string, secrets []string, more ...string) {
 	s.T.Helper()
 	text := wantUncopied(s, key, slices.Sorted(slices.Values(append(oneOfEach(), more...)))...)
@@ -85,14 +121,15 @@ func replicateWith(s *lab.Sites, key, secret string) {
 	s.T.Helper()
 	s.Nodes[key].Args = append(s.Nodes[key].Args, fmt.Sprintf("-hcl=acl { tokens { replication = %q } }", secret))
 	harness.Must(s.T, s.Stop(s.Nodes[key]), s.Start(s.Nodes[key]))
-	time.Sleep(10 * time.Second)
+	wantLeader(s, key)
+	s.Eventually(10*time.Second, "the server rejoins", allAlive(s))
 }
 
 func restore(s *lab.Sites, key, archive string) {
 	s.T.Helper()
 	f, err := os.Open(archive)
 	harness.Must(s.T, err)
-	s.Await(time.Minute, s.Nodes[key].Store.IsLeader)
+	wantLeader(s, key)
 	harness.Must(s.T, s.Nodes[key].Store.Restore(s.T.Context(), f), f.Close())
 }
 
@@ -163,7 +200,7 @@ func TestAcceptSavesEachKind(t *testing.T) {
 		wantEachKind(s, "2s1", "kept", true)
 		s.Down("1s1")
 		restartEmpty(s, "1s1")
-		s.Await(time.Minute, s.Nodes["2s1"].Operations.Replicator.ReplicationStopped)
+		s.Eventually(time.Minute, "the primary is empty", replicationStopped(s, "2s1"))
 		acceptAt(s, "2s1", "dc1", lab.RootToken)
 		wantEachKind(s, "2s1", "kept", false)
 		wantSaved(s, "2s1", secrets, "created token") // the initial management token has a new accessor ID
@@ -186,9 +223,7 @@ func withEmptyPromoted(t *testing.T, rules string, test func(s *lab.Sites, archi
 		s.Down("2s1")
 		s.Nodes["2s1"].Args = append(s.Nodes["2s1"].Args, fmt.Sprintf("-hcl=acl { tokens { replication = %q } }", secret))
 		restartEmpty(s, "2s1")
-		time.Sleep(3 * time.Minute)
-		wantEachKind(s, "1s1 3s1", "kept", true)
-		wantEachKind(s, "1s1 3s1", "later", true)
+		s.Consistently(3*time.Minute, "the copies stay", hasEachKind(s, "1s1 3s1", "kept", true), hasEachKind(s, "1s1 3s1", "later", true))
 		test(s, archive)
 		s.CreateEachKind("3s1", "new")
 		for _, name := range []string{"kept", "later", "new"} {
@@ -206,9 +241,7 @@ func wantLostData(s *lab.Sites) {
 	for _, key := range []string{"1s1", "2s1", "3s1"} {
 		wantProblem(s, key, "dc2 was promoted and has lost its data")
 	}
-	if !s.Nodes["1s1"].Operations.Replicator.ReplicationStopped() || !s.Nodes["3s1"].Operations.Replicator.ReplicationStopped() {
-		s.T.Error("a secondary goes on copying from dc2")
-	}
+	s.Now("dc2 has lost its data", replicationStopped(s, "1s1 3s1"))
 }
 
 func TestEmptyPromotedIsRestored(t *testing.T) {
@@ -228,7 +261,7 @@ func TestEmptyPromotedWithSomeCopiesIsReplaced(t *testing.T) {
 		wantLostData(s)
 		s.Down("2s1") // what it has copied must not count as its data after a restart either
 		s.Up("2s1")
-		time.Sleep(time.Minute)
+		s.Consistently(time.Minute, "after a restart", s.HasPrimary("2s1", "dc1"), replicationStopped(s, "1s1 3s1"))
 		wantLostData(s)
 		replicateWith(s, "2s1", "00000000-1111-2222-3333-444444444444")
 		s.PromoteWith("1s1", lab.RootToken)
@@ -253,7 +286,7 @@ func TestEmptyPromotedUndoesNoRevocation(t *testing.T) {
 		restartEmpty(s, "2s1")
 		s.WantToken("2s1", revoked, true)
 		s.Mend("3", "")
-		time.Sleep(3 * time.Minute)
+		s.Consistently(3*time.Minute, "the revocation stays", s.HasToken("3s1", revoked, false))
 		wantProblem(s, "3s1", "dc2 was promoted and has lost its data")
 		used := &rpc.ACLPermittedRequest{Target: rpc.Target{Token: revoked.SecretID}, Resource: acl.ACL, Access: acl.Write}
 		if _, err := rpc.Call(s.T.Context(), s.Nodes["3s1"].Caller, rpc.ACLPermitted, used); !errors.Is(err, fault.Denied) {
@@ -283,7 +316,7 @@ func TestRebuiltFormerPrimarySavesRecords(t *testing.T) {
 		for i := range 10 {
 			set(fmt.Sprintf("busy.first.example. A 10.0.1.%d", i))
 		}
-		time.Sleep(time.Minute)
+		s.AwaitReplication()
 		s.Down("2s1")
 		s.PromoteWith("1s1", lab.RootToken)
 		s.Sever("1", "2")
@@ -356,8 +389,9 @@ func withoutZoneRight(t *testing.T, keys string, test func(s *lab.Sites, policy 
 	lab.WithPromotable(t, keys, lab.Promotable, func(s *lab.Sites) {
 		token := s.TokenWith("1s1", acl.Policy{Name: "replication", Rules: promoterRules + serviceRules})
 		replicateWith(s, "2s1", token.SecretID)
+		s.AwaitReplication()
 		s.CreateZone("1s1", "corp")
-		time.Sleep(5 * time.Second)
+		s.Settle()
 		test(s, *s.Nodes["1s1"].Store.State().ACLs(nil).PolicyNamed("replication"))
 	})
 }
@@ -372,7 +406,8 @@ func TestPromotedBackWithoutZones(t *testing.T) {
 		s.CreateZone("1s1", "corp")
 		promoter := s.TokenWith("1s1", acl.Policy{Name: "promoter", Rules: promoterRules}) // it may read no zone
 		s.WantToken("2s1", promoter, true)
-		<-time.After(5 * time.Second)
+		wantZone(s, "2s1", "corp")
+		s.Settle()
 		s.Sever("1", "2")
 		for i := range 100 {
 			set("1s1", fmt.Sprintf("busy.corp.example. A 10.0.1.%d", i))
@@ -398,7 +433,7 @@ func TestPromotionWithoutAKindNeedsForce(t *testing.T) {
 		wantRefusedPromotion(s, "2s1", "it has never copied the DNS zones of dc3")
 		s.Down("2s1", "3s1")
 		s.Up("2s1")
-		s.Await(time.Minute, s.Nodes["2s1"].Store.IsLeader)
+		wantLeader(s, "2s1")
 		wantRefusedPromotion(s, "2s1", "it has never copied the DNS zones,")
 		s.Up("3s1")
 		_, err := s.TryPromote("2s1", rpc.PromoteRequest{Target: s.AsRoot().Target, Force: true})
@@ -428,10 +463,10 @@ func TestPromotionAsksOthersForKinds(t *testing.T) {
 	lab.WithPromotable(t, "1s1 2s1 3s1", lab.Promotable, func(s *lab.Sites) {
 		s.Sever("2", "")
 		s.CreateZone("1s1", "corp")
-		time.Sleep(5 * time.Second)
+		wantZone(s, "3s1", "corp")
 		s.Down("1s1")
 		s.Mend("2", "")
-		time.Sleep(time.Minute)
+		s.Settle()
 		wantRefusedPromotion(s, "2s1", "the DNS zones of dc3, the TSIG keys of dc3")
 		s.PromoteWith("3s1", lab.RootToken)
 	})
@@ -443,7 +478,8 @@ func TestFormerPrimaryRevokesWithoutOtherRights(t *testing.T) {
 		lab.Insist(s, "1s1", rpc.ConfigApply, s.Defaults("copied"))
 		revoked, promoter := s.Manager("1s1", "revoked", false), s.TokenWith("1s1", acl.Policy{Name: "promoter", Rules: promoterRules})
 		s.WantToken("2s1", promoter, true)
-		time.Sleep(5 * time.Second)
+		wantZone(s, "2s1", "corp")
+		s.Settle()
 		s.Sever("1", "")
 		s.Manager("1s1", "uncopied", false)
 		lab.Insist(s, "1s1", rpc.ConfigApply, s.Defaults("uncopied"))
@@ -456,9 +492,12 @@ func TestFormerPrimaryRevokesWithoutOtherRights(t *testing.T) {
 		s.Revoke("2s1", revoked)
 		lab.Insist(s, "2s1", rpc.TSIGDelete, &rpc.TSIGRequest{Target: s.AsRoot().Target, Key: *key})
 		s.WantToken("1s1", revoked, false)
-		if !s.Await(time.Minute, func() bool { return s.Nodes["1s1"].Store.State().TSIGKey(key.Name) == nil }) {
-			s.T.Error("the former primary keeps the deleted TSIG key")
-		}
+		s.Eventually(time.Minute, "the TSIG key is deleted", func() error {
+			if s.Nodes["1s1"].Store.State().TSIGKey(key.Name) != nil {
+				return errors.New("the former primary keeps it")
+			}
+			return nil
+		})
 		wantEntries(s, "1s1", "copied uncopied")
 		wantProblem(s, "1s1", "were never copied and are undone (1,")
 

@@ -18,11 +18,11 @@ func idleLinks(s *lab.Sites, when string, datacenters ...string) {
 	}
 	sum := map[string]int{}
 	carried(-1, sum)
-	for began := time.Now(); time.Since(began) < time.Minute && !s.T.Failed(); time.Sleep(70 * time.Millisecond) {
-		for _, dc := range datacenters {
-			s.Expect(when, "2c1", "web.service.dc"+dc, "NOERROR 10.9.0."+dc)
-		}
+	var current []lab.Look
+	for _, dc := range datacenters {
+		current = append(current, s.Answers("2c1", "web.service.dc"+dc, "NOERROR 10.9.0."+dc))
 	}
+	s.Consistently(time.Minute, when, current...)
 	carried(1, sum)
 	s.T.Logf("%s: bytes in a minute: %v", when, sum)
 	for _, dc := range datacenters {
@@ -38,22 +38,20 @@ func TestIdleLinks(t *testing.T) {
 	t.Parallel()
 	lab.WithLinks(t, "1s1 2s1 2c1 3s1 4s1", map[string]string{"2": "1s1", "3": "1s1", "4": "1s1"}, func(s *lab.Sites) {
 		s.PlaceEverywhere()
-		allReach(s, "at the start")
+		s.Now("at the start", allReach(s))
 		time.Sleep(time.Minute) // until the connections of those calls have closed
 		idleLinks(s, "at the start", "2", "3", "4")
 
 		s.Net.Host(s.Nodes["4s1"].IP).Freeze()
-		time.Sleep(2*time.Second + time.Millisecond)
-		s.Expect("2 s after dc4 froze", "2c1 2s1 3s1", "web.service.dc4", "NOERROR stale 10.9.0.4")
+		s.Eventually(staleTime, "dc4 is frozen", s.Answers("2c1 2s1 3s1", "web.service.dc4", "NOERROR stale 10.9.0.4"))
 		time.Sleep(30 * time.Second) // until the calls that its failure causes have ended
 		idleLinks(s, "while dc4 is frozen", "2", "3")
 
 		s.Net.Host(s.Nodes["4s1"].IP).Thaw()
 		s.Down("1s1")
 		s.Up("1s1")
-		time.Sleep(10 * time.Second)
-		s.Expect("10 s after a restart of the hub", "2c1 3s1", "web.service.dc4", "NOERROR 10.9.0.4")
-		time.Sleep(time.Minute)
+		s.Eventually(10*time.Second, "after a restart of the hub", s.Answers("2c1 3s1", "web.service.dc4", "NOERROR 10.9.0.4"))
+		time.Sleep(time.Minute) // until the connections of the restart have closed
 		idleLinks(s, "after a restart of the hub", "2", "3", "4")
 	})
 }

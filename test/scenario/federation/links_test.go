@@ -16,48 +16,87 @@ import (
 	"consul.internal/test/memnet"
 )
 
-// allReach checks that each agent resolves and calls the datacenter of each agent.
-func allReach(s *lab.Sites, when string) {
-	s.T.Helper()
-	for _, from := range s.Running(false) {
-		for _, to := range s.Running(false) {
-			dc := to.Key[:1]
-			s.Expect(when, from.Key, "web.service.dc"+dc, "NOERROR 10.9.0."+dc)
-			in := &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc" + dc}}}
-			if _, err := rpc.Call(s.T.Context(), from.Caller, rpc.CatalogNodes, in); err != nil {
-				s.T.Errorf("%s: a call from %s to dc%s: %v", when, from.Key, dc, err)
+// staleTime is the time after which the names of a silent source are stale (G2). Until then, a current answer does not show that an
+// agent has found another path.
+const staleTime = 2*time.Second + time.Millisecond
+
+// allReach looks at whether each agent resolves and calls the datacenter of each agent.
+func allReach(s *lab.Sites) lab.Look {
+	return func() error {
+		for _, from := range s.Running(false) {
+			for _, to := range s.Running(false) {
+				dc := to.Key[:1]
+				if err := s.Answers(from.Key, "web.service.dc"+dc, "NOERROR 10.9.0."+dc)(); err != nil {
+					return err
+				}
+				in := &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc" + dc}}}
+				if _, err := rpc.Call(s.T.Context(), from.Caller, rpc.CatalogNodes, in); err != nil {
+					return fmt.Errorf("a call from %s to dc%s: %w", from.Key, dc, err)
+				}
 			}
 		}
+		return nil
 	}
 }
 
-// allAlive checks that each running server has the others as live members of the WAN pool, and that all answer a key query.
-func allAlive(s *lab.Sites, when string) {
-	s.T.Helper()
-	servers := s.Running(true)
-	for _, n := range servers {
-		var alive []string
-		for _, m := range n.Pools.WAN().Members() {
-			if m.Status == gossip.StatusAlive {
-				alive = append(alive, m.Name)
+// allAlive looks at whether each running server has the others as live members of the WAN pool.
+func allAlive(s *lab.Sites) lab.Look {
+	return func() error {
+		servers := s.Running(true)
+		for _, n := range servers {
+			var alive []string
+			for _, m := range n.Pools.WAN().Members() {
+				if m.Status == gossip.StatusAlive {
+					alive = append(alive, m.Name)
+				}
+			}
+			if len(alive) != len(servers) {
+				return fmt.Errorf("%s has the live members %v, want %d", n.Key, alive, len(servers))
 			}
 		}
-		if len(alive) != len(servers) {
-			s.T.Errorf("%s: %s has the live members %v", when, n.Key, alive)
-		}
-		if got, err := n.Pools.WAN().Keyring(s.T.Context(), gossip.ListKeys, "", 0); err != nil || got.NumNodes != len(servers) {
-			s.T.Errorf("%s: %s lists the keys of %d servers: %v", when, n.Key, got.NumNodes, err)
-		}
+		return nil
 	}
 }
 
-func linksUp(n *lab.Node) (servers []string) {
-	for _, l := range n.Pools.WAN().Links() {
-		if l.Up && l.Problem == "" {
-			servers = append(servers, l.Server)
+// allListKeys looks at whether all running servers answer a key query of each.
+func allListKeys(s *lab.Sites) lab.Look {
+	return func() error {
+		servers := s.Running(true)
+		for _, n := range servers {
+			if got, err := n.Pools.WAN().Keyring(s.T.Context(), gossip.ListKeys, "", 0); err != nil || got.NumNodes != len(servers) {
+				return fmt.Errorf("%s lists the keys of %d servers, want %d: %v", n.Key, got.NumNodes, len(servers), err)
+			}
 		}
+		return nil
 	}
-	return servers
+}
+
+// linkedTo looks at the servers to which a server has healthy links.
+func linkedTo(n *lab.Node, want ...string) lab.Look {
+	return func() error {
+		var got []string
+		for _, l := range n.Pools.WAN().Links() {
+			if l.Up && l.Problem == "" {
+				got = append(got, l.Server)
+			}
+		}
+		if slices.Sort(got); !slices.Equal(got, want) {
+			return fmt.Errorf("%s has links to %v, want %v", n.Key, got, want)
+		}
+		return nil
+	}
+}
+
+// omitsDatacenter looks at whether no running server lists a datacenter.
+func omitsDatacenter(s *lab.Sites, dc string) lab.Look {
+	return func() error {
+		for _, n := range s.Running(true) {
+			if got := n.Datacenters(); slices.Contains(got, dc) {
+				return fmt.Errorf("%s lists %v, want no %s", n.Key, got, dc)
+			}
+		}
+		return nil
+	}
 }
 
 // TestLinks has a hub, two sites that only dial out, and an ordinary datacenter.
@@ -65,13 +104,12 @@ func TestLinks(t *testing.T) {
 	harness.Heavy(t)
 	t.Parallel()
 	lab.WithLinks(t, "1s1 1s2 1s3 2s1 2s2 3s1 3c1 4s1", map[string]string{"2": "1s1", "3": "1s2:8300"}, func(s *lab.Sites) {
-		if got := linksUp(s.Nodes["3s1"]); !slices.Equal(got, []string{"1s1", "1s2", "1s3"}) {
-			s.T.Errorf("3s1 has links to %v", got)
-		}
+		linked := linkedTo(s.Nodes["3s1"], "1s1", "1s2", "1s3")
+		s.Eventually(10*time.Second, "at the start", linked, allAlive(s))
 		s.PlaceEverywhere()
-		allReach(s, "at the start")
-		time.Sleep(2 * time.Minute)
-		allAlive(s, "after two minutes")
+		s.Now("at the start", allReach(s))
+		s.Consistently(2*time.Minute, "while gossip probes", allAlive(s))
+		s.Now("after two minutes", allListKeys(s))
 		for _, op := range []rpc.KeyringRequest{
 			{Op: rpc.KeyringInstall, Key: lab.SecondKey}, {Op: rpc.KeyringUse, Key: lab.SecondKey}, {Op: rpc.KeyringRemove, Key: lab.FirstKey},
 		} {
@@ -90,23 +128,14 @@ func TestLinks(t *testing.T) {
 		}
 		for _, key := range []string{"1s1", "1s2", "1s3"} {
 			s.Down(key)
-			time.Sleep(5 * time.Second)
-			allReach(s, "five seconds after the death of "+key)
+			time.Sleep(staleTime)
+			s.Eventually(5*time.Second-staleTime, "after the death of "+key, allReach(s))
 			s.Up(key)
-			time.Sleep(20 * time.Second)
-			if got := linksUp(s.Nodes["3s1"]); len(got) != 3 {
-				s.T.Errorf("after the return of %s, 3s1 has links to %v", key, got)
-			}
+			s.Eventually(20*time.Second, "after the return of "+key, linked, allAlive(s))
+			s.Settle()
 		}
-		if err := s.Leave(s.Nodes["3s1"]); err != nil {
-			s.T.Fatal(err)
-		}
-		time.Sleep(5 * time.Second)
-		for _, n := range s.Running(true) {
-			if dcs := n.Datacenters(); slices.Contains(dcs, "dc3") {
-				s.T.Errorf("after dc3 has left, %s lists %v", n.Key, dcs)
-			}
-		}
+		s.Must(s.Leave(s.Nodes["3s1"]))
+		s.Eventually(5*time.Second, "dc3 has left", omitsDatacenter(s, "dc3"))
 	})
 }
 
@@ -116,9 +145,9 @@ func TestTwoHubs(t *testing.T) {
 	t.Parallel()
 	lab.WithLinks(t, "1s1 2s1 3s1 4s1 5s1", map[string]string{"3": "1s1", "4": "2s1", "5": "3s1"}, func(s *lab.Sites) {
 		s.PlaceEverywhere()
-		allReach(s, "at the start")
-		time.Sleep(time.Minute)
-		allAlive(s, "after a minute")
+		s.Now("at the start", allReach(s))
+		s.Consistently(time.Minute, "while gossip probes", allAlive(s))
+		s.Now("after a minute", allListKeys(s))
 	})
 }
 
@@ -127,24 +156,24 @@ func TestLinkReturns(t *testing.T) {
 	t.Parallel()
 	lab.WithLinks(t, "1s1 2s1 3s1", map[string]string{"2": "1s1", "3": "1s1"}, func(s *lab.Sites) {
 		s.PlaceEverywhere()
-		allReach(s, "at the start")
+		s.Now("at the start", allReach(s))
 		for _, restart := range []string{"", "1s1", "2s1"} {
-			s.Between("1", "2", s.Net.Cut)
-			time.Sleep(3 * time.Minute)
+			s.Sever("1", "2")
+			time.Sleep(3 * time.Minute) // gossip gives up on the site
 			if restart != "" {
 				s.Down(restart)
 				s.Up(restart)
-				time.Sleep(20 * time.Second)
+				time.Sleep(20 * time.Second) // the outage goes on, and the first dials time out
 			}
 			s.Expect("while dc2 is cut off", "1s1 3s1", "web.service.dc2", "NOERROR stale 10.9.0.2")
 			if links := s.Nodes["2s1"].Pools.WAN().Links(); len(links) != 1 || links[0].Up || !strings.Contains(links[0].Problem, "no answer") {
 				s.T.Errorf("while dc2 is cut off, its links are %+v", links)
 			}
-			s.Between("1", "2", s.Net.Heal)
-			time.Sleep(5 * time.Second)
-			allReach(s, "five seconds after the cut, and the restart of "+restart)
-			time.Sleep(15 * time.Second)
-			allAlive(s, "after the restart of "+restart)
+			s.Mend("1", "2")
+			healed := time.Now()
+			s.Eventually(5*time.Second, "after the cut, and the restart of "+restart, allReach(s))
+			s.Eventually(20*time.Second-time.Since(healed), "after the restart of "+restart, allAlive(s))
+			s.Now("after the restart of "+restart, allListKeys(s))
 		}
 	})
 }
@@ -165,13 +194,12 @@ func TestNarrowTokenBehindHub(t *testing.T) {
 		lab.Insist(s, "1s1", rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: s.AsRoot(), Set: narrow})
 		s.PlaceEverywhere()
 		s.Place("3s1", "hidden", "10.9.9.9")
-		for _, when := range []string{"after the token was made", "after a restart of the hub"} {
-			time.Sleep(time.Minute)
-			s.Expect(when, "2s1", "web.service.dc3", "NOERROR 10.9.0.3")
-			s.Expect(when, "2s1", "hidden.service.dc3", "NXDOMAIN")
-			s.Down("1s1")
-			s.Up("1s1")
-		}
+		narrowed := lab.All(s.Answers("2s1", "web.service.dc3", "NOERROR 10.9.0.3"), s.Answers("2s1", "hidden.service.dc3", "NXDOMAIN"))
+		s.Eventually(time.Minute, "after the token was made", narrowed)
+		s.Down("1s1")
+		s.Up("1s1")
+		time.Sleep(staleTime)
+		s.Eventually(time.Minute-staleTime, "after a restart of the hub", narrowed)
 	}, hcl)
 }
 
@@ -183,20 +211,16 @@ func TestRestoredHubAwaitsItsSites(t *testing.T) {
 		s.PlaceEverywhere()
 		hub, archive := s.Nodes["1s1"], s.Archive("1s1")
 		s.Down("1s1")
-		hub.AwaitExit()
 		harness.Must(s.T, os.RemoveAll(hub.Dir()))
 		hub.Args = append(slices.DeleteFunc(hub.Args, func(a string) bool { return strings.HasPrefix(a, "-retry-join-wan") }), "-restore="+archive)
-		s.Between("1", "2", s.Net.Cut)
+		s.Sever("1", "2")
 		s.Up("1s1")
-		time.Sleep(3 * time.Second)
-		s.Expect("before the site has dialed", "1s1", "web.service.dc2", "SERVFAIL")
-		time.Sleep(5 * time.Second)
+		s.Consistently(8*time.Second, "before the site has dialed", s.Answers("1s1", "web.service.dc2", "SERVFAIL"))
 		s.Expect("when the other site has", "1s1", "web.service.dc3", "NOERROR 10.9.0.3")
-		s.Expect("when the other site has", "1s1", "web.service.dc2", "SERVFAIL")
-		s.Between("1", "2", s.Net.Heal)
-		time.Sleep(20 * time.Second)
-		s.Expect("afterwards", "1s1", "web.service.dc2", "NOERROR 10.9.0.2")
-		s.Expect("afterwards", "1s1", "web.service.dc9", "NXDOMAIN")
+		s.Mend("1", "2")
+		s.Eventually(20*time.Second, "afterwards",
+			s.Answers("1s1", "web.service.dc2", "NOERROR 10.9.0.2"),
+			s.Answers("1s1", "web.service.dc9", "NXDOMAIN"))
 	})
 }
 
@@ -209,21 +233,19 @@ func TestRestoredClusterAwaitsSitesOnce(t *testing.T) {
 		s.Down(hub...)
 		for _, key := range hub {
 			n := s.Nodes[key]
-			n.AwaitExit()
 			harness.Must(s.T, os.RemoveAll(n.Dir()))
 			n.Args = slices.DeleteFunc(n.Args, func(a string) bool { return strings.HasPrefix(a, "-retry-join-wan") })
 		}
 		s.Nodes["1s1"].Args = append(s.Nodes["1s1"].Args, "-restore="+archive)
-		s.Between("1", "2", s.Net.Cut)
+		s.Sever("1", "2")
 		s.Up(hub...)
-		time.Sleep(5 * time.Second)
-		s.Expect("before the site has dialed", "1s1 1s2 1s3", "web.service.dc2", "SERVFAIL")
-		s.Between("1", "2", s.Net.Heal)
-		time.Sleep(20 * time.Second)
+		s.Consistently(5*time.Second, "before the site has dialed", s.Answers("1s1 1s2 1s3", "web.service.dc2", "SERVFAIL"))
+		s.Mend("1", "2")
+		s.Eventually(20*time.Second, "the wait ends", allAlive(s), s.Answers("1s1 1s2 1s3", "web.service.dc9", "NXDOMAIN"))
+		s.Settle()
 		s.Down("1s2")
 		s.Up("1s2")
-		time.Sleep(5 * time.Second)
-		s.Expect("after a restart", "1s2", "web.service.dc9", "NXDOMAIN")
+		s.Eventually(5*time.Second, "after a restart", s.Answers("1s2", "web.service.dc9", "NXDOMAIN"))
 	})
 }
 
@@ -232,16 +254,21 @@ func TestForgottenSiteDialsAgain(t *testing.T) {
 	t.Parallel()
 	lab.WithLinks(t, "1s1 2s1", map[string]string{"2": "1s1"}, func(s *lab.Sites) {
 		hub := s.Nodes["1s1"].Pools.WAN()
-		s.Between("1", "2", s.Net.Cut)
-		time.Sleep(3 * time.Minute)
+		s.Sever("1", "2")
+		time.Sleep(3 * time.Minute) // gossip gives up on the site
 		if err := hub.RemoveDatacenter("dc2"); err != nil {
 			s.T.Fatal(err)
 		}
-		s.Between("1", "2", s.Net.Heal)
-		time.Sleep(time.Minute)
+		s.Mend("1", "2")
+		s.Consistently(time.Minute, "the site stays out", func() error {
+			if got := hub.DatacenterNames(); len(got) != 1 {
+				return fmt.Errorf("the hub has the datacenters %v, want only its own", got)
+			}
+			return nil
+		})
 		links := hub.Links()
-		if len(links) != 1 || len(hub.Datacenters()) != 1 || !strings.Contains(links[0].Problem, "was forgotten") {
-			s.T.Fatalf("the hub has the datacenters %v and the links %+v", hub.Datacenters(), links)
+		if len(links) != 1 || !strings.Contains(links[0].Problem, "was forgotten") {
+			s.T.Fatalf("the hub has the links %+v, want one of a forgotten site", links)
 		}
 		_, advice, _ := strings.Cut(links[0].Problem, "join -wan ")
 		addr, _, _ := strings.Cut(advice, `"`)
@@ -249,9 +276,9 @@ func TestForgottenSiteDialsAgain(t *testing.T) {
 		if _, err := hub.Join(s.T.Context(), []string{addr}); err != nil {
 			s.T.Fatal(err)
 		}
-		time.Sleep(10 * time.Second)
+		s.Eventually(10*time.Second, "the site joins", allAlive(s))
 		s.PlaceEverywhere()
-		allReach(s, "after the join")
+		s.Now("after the join", allReach(s))
 	})
 }
 
@@ -274,13 +301,13 @@ func testWithoutUDP(t *testing.T, both bool) {
 			s.Net.SetRule(a, b, memnet.Rule{Delay: time.Millisecond, NoPackets: both})
 			s.Net.SetRule(b, a, memnet.Rule{Delay: time.Millisecond, NoPackets: true})
 		})
-		s.Between("2", "3", s.Net.Cut)
+		s.Sever("2", "3")
 		s.Up(keys...)
-		time.Sleep(10 * time.Second)
+		s.Settle()
 		s.PlaceEverywhere()
-		allReach(s, "at the start")
-		time.Sleep(5 * time.Minute)
-		allReach(s, "after five minutes")
+		s.Now("at the start", allReach(s))
+		s.Consistently(5*time.Minute, "while gossip probes", allAlive(s))
+		s.Now("after five minutes", allReach(s))
 		for _, n := range s.Running(true) {
 			if failed := n.Logs.FilterMessageSnippet("member-failed").Len(); failed > 0 {
 				t.Errorf("%s has reported %d failed servers", n.Key, failed)
@@ -305,13 +332,15 @@ func TestAdvertisedPort(t *testing.T) {
 	lab.WithSites(t, "1s1 2s1", hcl, func(s *lab.Sites) {
 		s.Net.CutPort(s.Nodes["1s1"].IP, s.Nodes["2s1"].IP, 8302)
 		s.PlaceEverywhere()
-		for _, when := range []string{"at the start", "after a restart"} {
-			time.Sleep(15 * time.Second)
-			allReach(s, when)
-			allAlive(s, when)
-			s.Down("1s1")
-			s.Up("1s1")
+		lasts := func(when string) {
+			s.Consistently(15*time.Second, when, allAlive(s))
+			s.Now(when, allReach(s), allListKeys(s))
 		}
+		lasts("at the start")
+		s.Down("1s1")
+		s.Up("1s1")
+		s.Eventually(15*time.Second, "after a restart", allAlive(s), allReach(s))
+		lasts("after a restart")
 	})
 }
 
@@ -320,12 +349,13 @@ func TestReturnBehindRestartedHub(t *testing.T) {
 	t.Parallel()
 	lab.WithLinks(t, "1s1 2s1 3s1", map[string]string{"3": "1s1"}, func(s *lab.Sites) {
 		harness.Must(s.T, s.Leave(s.Nodes["3s1"]))
-		time.Sleep(10 * time.Second)
+		s.Eventually(10*time.Second, "dc3 has left", omitsDatacenter(s, "dc3"))
+		time.Sleep(10 * time.Second) // gossip stops repeating the leave, so that the restarted hub does not hear it
 		s.Down("1s1")
 		s.Up("1s1")
-		time.Sleep(10 * time.Second)
+		s.Settle()
 		s.Up("3s1")
-		time.Sleep(3 * time.Second)
-		allAlive(s, "after its return")
+		s.Eventually(3*time.Second, "after its return", allAlive(s))
+		s.Now("after its return", allListKeys(s))
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/gossip"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/ca"
@@ -27,34 +28,40 @@ import (
 	"consul.internal/test/lab"
 )
 
+// hasEntries looks at the names of the config entries that the servers store.
+func hasEntries(s *lab.Sites, keys, want string) lab.Look {
+	return s.Each(keys, func(n *lab.Node) error {
+		_, all := n.Store.State().ConfigEntries().List(nil, "")
+		var names []string
+		for _, e := range all {
+			names = append(names, e.Name)
+		}
+		if strings.Join(names, " ") != want {
+			return fmt.Errorf("it has the config entries %v, want %q", names, want)
+		}
+		return nil
+	})
+}
+
 func wantEntries(s *lab.Sites, keys, want string) {
 	s.T.Helper()
-	for key := range strings.FieldsSeq(keys) {
-		var names []string
-		if !s.Await(time.Minute, func() bool {
-			_, all := s.Nodes[key].Store.State().ConfigEntries().List(nil, "")
-			names = nil
-			for _, e := range all {
-				names = append(names, e.Name)
-			}
-			return strings.Join(names, " ") == want
-		}) {
-			s.T.Fatalf("%s has the config entries %v, want %q", key, names, want)
+	s.Eventually(time.Minute, "the config entries replicate", hasEntries(s, keys, want))
+}
+
+// hasProblem looks at whether a server reports a problem with the text, or none at all if that is "".
+func hasProblem(s *lab.Sites, key, text string) lab.Look {
+	return func() error {
+		all := s.Nodes[key].Operations.Replicator.PromotionProblems()
+		if (text == "" && len(all) > 0) || !strings.Contains(fmt.Sprint(all), text) {
+			return fmt.Errorf("%s reports %v, want %q", key, all, text)
 		}
+		return nil
 	}
 }
 
-// wantProblem waits until a server reports a problem with the text, or none at all if that is "".
 func wantProblem(s *lab.Sites, key, text string) {
 	s.T.Helper()
-	var got string
-	if !s.Await(time.Minute, func() bool {
-		all := s.Nodes[key].Operations.Replicator.PromotionProblems()
-		got = fmt.Sprint(all)
-		return (text == "" && len(all) == 0) || (text != "" && strings.Contains(got, text))
-	}) {
-		s.T.Fatalf("%s reports %s, want %q", key, got, text)
-	}
+	s.Eventually(time.Minute, "the problems of promotions", hasProblem(s, key, text))
 }
 
 func uncopiedFiles(s *lab.Sites, key string) []string {
@@ -72,12 +79,13 @@ func removeUncopied(s *lab.Sites, key string) {
 // wantUncopied checks the changes that a server has saved, such as "created token", and returns the text of the file.
 func wantUncopied(s *lab.Sites, key string, want ...string) string {
 	s.T.Helper()
-	if !s.Await(time.Minute, func() bool {
+	s.Eventually(time.Minute, "the changes are saved", func() error {
 		c := s.Nodes[key].Store.State().Cluster()
-		return len(c.Replica.Unsaved) == 0 && (c.Promotion == nil || !c.Promotion.Unsaved)
-	}) {
-		s.T.Fatalf("%s has not saved its changes", key)
-	}
+		if len(c.Replica.Unsaved) > 0 || (c.Promotion != nil && c.Promotion.Unsaved) {
+			return fmt.Errorf("%s has the unsaved kinds %v, and the promotion %+v", key, c.Replica.Unsaved, c.Promotion)
+		}
+		return nil
+	})
 	files := uncopiedFiles(s, key)
 	if len(files) != min(len(want), 1) {
 		s.T.Fatalf("%s has saved %v; want %v", key, files, want)
@@ -108,11 +116,25 @@ func acceptAt(s *lab.Sites, key, datacenter, secret string) *rpc.AcceptDatacente
 	return lab.Insist(s, key, rpc.AcceptDatacenter, &rpc.AcceptDatacenterRequest{Target: rpc.Target{Token: secret}, Name: datacenter})
 }
 
+// hasFailed looks at whether no running server has a server as a live member of the WAN pool.
+func hasFailed(s *lab.Sites, key string) lab.Look {
+	name := key + ".dc" + key[:1]
+	return func() error {
+		for _, n := range s.Running(true) {
+			for _, m := range n.Pools.WAN().Members() {
+				if m.Name == name && m.Status == gossip.StatusAlive {
+					return fmt.Errorf("%s has %s as a live member", n.Key, name)
+				}
+			}
+		}
+		return nil
+	}
+}
+
 // restartEmpty starts a failed server with an empty disk and its old files.
 func restartEmpty(s *lab.Sites, key string) {
 	s.T.Helper()
-	s.Nodes[key].AwaitExit()
-	time.Sleep(2 * time.Minute)
+	s.Eventually(2*time.Minute, "gossip notices the failure", hasFailed(s, key))
 	harness.Must(s.T, os.RemoveAll(s.Nodes[key].Dir()))
 	s.Up(key)
 }
@@ -124,7 +146,8 @@ func editPrimary(s *lab.Sites, keys, primary string) {
 		s.Nodes[key].Args = append(s.Nodes[key].Args, fmt.Sprintf("-hcl=primary_datacenter=%q", primary))
 		harness.Must(s.T, s.Stop(s.Nodes[key]), s.Start(s.Nodes[key]))
 	}
-	time.Sleep(20 * time.Second)
+	s.Settle()
+	s.AwaitReplication()
 }
 
 func TestPromoteAfterLoss(t *testing.T) {
@@ -139,7 +162,7 @@ func TestPromoteAfterLoss(t *testing.T) {
 		lab.Insist(s, "1s1", rpc.ConfigApply, s.Defaults("uncopied"))
 		s.Down("1s1")
 		s.Mend("1", "")
-		time.Sleep(2 * time.Minute)
+		time.Sleep(2 * time.Minute) // the age that the dry run must show
 
 		plan, err := s.TryPromote("2c1", rpc.PromoteRequest{Target: rpc.Target{Token: lab.RootToken}, DryRun: true})
 		harness.Must(s.T, err)
@@ -158,7 +181,7 @@ func TestPromoteAfterLoss(t *testing.T) {
 		s.WantPrimary("2c1", "dc2")
 
 		s.Up("1s1")
-		s.Await(time.Minute, s.Nodes["1s1"].Store.IsLeader)
+		wantLeader(s, "1s1")
 		lab.Insist(s, "1s1", rpc.ConfigApply, s.Defaults("returned")) // it must learn before this write
 		s.WantPrimary("1s1", "dc2")
 		if text := wantUncopied(s, "1s1", "created config-entry", "created token", "deleted token"); !strings.Contains(text, uncopied.SecretID) {
@@ -197,10 +220,10 @@ func TestPromoteHandsOverWithoutLoss(t *testing.T) {
 				if _, err := rpc.Call(s.T.Context(), s.Nodes["1s1"].Caller, rpc.ConfigApply, s.Defaults(name)); err == nil {
 					acknowledged = append(acknowledged, name)
 				}
-				time.Sleep(20 * time.Millisecond)
+				time.Sleep(20 * time.Millisecond) // the pace of the writes
 			}
 		})
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond) // the handover begins amid the writes
 		out := s.PromoteWith("2s1", lab.RootToken)
 		wg.Wait()
 		if !out.Handover || !out.Others[0].Follows || !out.Others[1].Follows || len(acknowledged) < 100 {
@@ -294,8 +317,7 @@ func TestPromoteIsVerified(t *testing.T) {
 				}
 			}
 		}
-		time.Sleep(10 * time.Second)
-		wantProblem(s, "1s1", "") // no datacenter has confirmed these
+		s.Consistently(10*time.Second, "no datacenter has confirmed these", hasProblem(s, "1s1", ""))
 
 		s.Sever("2", "")
 		s.Revoke("1s1", revoked)
@@ -343,14 +365,13 @@ func TestSecondClusterIsNotPromoted(t *testing.T) {
 	t.Parallel()
 	lab.WithSites(t, "1s1 2s1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *lab.Sites) {
 		startClone(s, "2s1", lab.Spec{Key: "9s1", Flags: []string{"-retry-join-wan=1s1", `-hcl=primary_datacenter = "dc1"`}})
-		time.Sleep(20 * time.Second)
+		s.Eventually(20*time.Second, "the clone is noticed", reports(s, "1s1 2s1 9s1", 1))
 		if _, err := s.TryPromote("9s1", rpc.PromoteRequest{}); err == nil || !strings.Contains(err.Error(), "another cluster") {
 			s.T.Errorf("the promotion of the clone: %v", err)
 		}
 		_, err := s.TryPromote("9s1", rpc.PromoteRequest{Force: true})
 		harness.Must(s.T, err)
-		time.Sleep(30 * time.Second)
-		s.WantPrimary("1s1 2s1", "dc1")
+		s.Consistently(30*time.Second, "nobody follows the clone", s.HasPrimary("1s1 2s1", "dc1"))
 		s.PromoteWith("2s1", "")
 		s.WantPrimary("1s1 2s1", "dc2")
 	})
@@ -366,10 +387,7 @@ func TestRestoreInSecondaryCopiesAgain(t *testing.T) {
 		s.Revoke("1s1", revoked)
 		s.WantToken("2s1", revoked, false)
 		harness.Must(s.T, s.Nodes["2s1"].Store.Restore(s.T.Context(), &before))
-		time.Sleep(2 * time.Second)
-		if s.Nodes["2s1"].Store.State().ACLs(nil).Token(revoked.AccessorID) != nil {
-			s.T.Error("the secondary has the revoked token two seconds after the restore")
-		}
+		s.Eventually(2*time.Second, "after the restore", s.HasToken("2s1", revoked, false))
 	})
 }
 
@@ -470,7 +488,7 @@ func TestPromoteSurvivesElections(t *testing.T) {
 		for _, key := range []string{"2s1", "2s2", "2s3"} {
 			s.Down(key)
 			s.Up(key)
-			time.Sleep(15 * time.Second)
+			s.Settle()
 			s.WantToken("2s1 2s2 2s3", s.Manager(key, "after the restart of "+key, false), true)
 		}
 		s.Up("1s1")
@@ -491,24 +509,51 @@ func meshLeaf(s *lab.Sites, key string) ([]*x509.Certificate, ca.Roots) {
 	return chain, out.Roots
 }
 
+// wantRootOf waits until a promoted server has a root of its own, and each of the servers has made that its active root.
+func wantRootOf(s *lab.Sites, primary, keys string) {
+	s.T.Helper()
+	active := func(key string) string {
+		return lab.Insist(s, key, rpc.CARoots, &rpc.CARootsRequest{}).Roots.ActiveRootID
+	}
+	s.Eventually(45*time.Second, "the mesh moves to the root of "+primary, s.Each(keys, func(n *lab.Node) error {
+		if s.Nodes[primary].Store.CA().RootKey == "" {
+			return errors.New("its primary has no root key")
+		}
+		if got, want := active(n.Key), active(primary); got != want {
+			return fmt.Errorf("its active root is %s, want %s", got, want)
+		}
+		return nil
+	}))
+	s.Settle(strings.Fields(keys)...)
+}
+
 // TestPromoteKeepsTheMesh checks that every leaf is valid under every list of roots, from before and after the promotion.
 func TestPromoteKeepsTheMesh(t *testing.T) {
 	lab.WithPromotable(t, "1s1 2s1 3s1", lab.Promotable, func(s *lab.Sites) {
 		chains, lists := map[string][]*x509.Certificate{}, map[string]ca.Roots{}
-		collect := func(when, keys string) {
-			time.Sleep(45 * time.Second)
+		collect := func(when, primary, keys string) {
+			wantRootOf(s, primary, keys)
 			for key := range strings.FieldsSeq(keys) {
 				chains[when+" "+key], lists[when+" "+key] = meshLeaf(s, key)
 			}
 		}
-		collect("before", "1s1 2s1 3s1")
+		for _, key := range s.Order {
+			chains["before "+key], lists["before "+key] = meshLeaf(s, key)
+		}
+		s.Settle()
 		s.Down("1s1")
 		s.PromoteWith("2s1", lab.RootToken)
-		collect("after", "2s1 3s1")
+		collect("after", "2s1", "2s1 3s1")
+		s.Consistently(45*time.Second, "while dc1 is down", func() error {
+			if old := lab.Insist(s, "2s1", rpc.CARoots, &rpc.CARootsRequest{}).Roots.Roots[0]; !old.RetireAt.IsZero() {
+				return fmt.Errorf("the root that dc1 still uses retires at %v", old.RetireAt)
+			}
+			return nil
+		})
 		s.Up("1s1")
-		collect("returned", "1s1")
+		collect("returned", "2s1", "1s1")
 		s.PromoteWith("3s1", lab.RootToken)
-		collect("again", "1s1 2s1 3s1")
+		collect("again", "3s1", "1s1 2s1 3s1")
 		for leaf, chain := range chains {
 			for name, roots := range lists {
 				if err := ca.Verify(chain, roots.CertPool(), time.Now()); err != nil {
@@ -520,9 +565,6 @@ func TestPromoteKeepsTheMesh(t *testing.T) {
 		if root := active("after 2s1"); root == active("before 1s1") || root != active("after 3s1") || root != active("returned 1s1") ||
 			root == active("again 1s1") {
 			s.T.Errorf("the datacenters have not moved to the root of each new primary")
-		}
-		if old := lists["after 2s1"].Roots[0]; !old.RetireAt.IsZero() {
-			s.T.Errorf("the root that dc1 still uses retires at %v", old.RetireAt)
 		}
 		if s.Nodes["1s1"].Store.CA().RootKey != "" {
 			s.T.Error("the former primary keeps the key of its root")
@@ -551,21 +593,29 @@ func TestPromoteWithIntermediateOfEarlierRelease(t *testing.T) {
 		limitIntermediate(s, "3s1")
 		s.Down("3s1")
 		s.Up("3s1")
-		time.Sleep(45 * time.Second)
-		if chain, _ := meshLeaf(s, "3s1"); chain[1].MaxPathLenZero {
-			s.T.Error("an upgraded secondary keeps an intermediate that may not cross-sign")
-		}
+		s.Eventually(45*time.Second, "an upgraded secondary renews its intermediate", func() error {
+			if chain, _ := meshLeaf(s, "3s1"); chain[1].MaxPathLenZero {
+				return errors.New("the intermediate may not cross-sign")
+			}
+			return nil
+		})
+		s.AwaitReplication()
 
 		s.Sever("1", "")
 		limitIntermediate(s, "2s1")
 		s.PromoteWith("2s1", lab.RootToken)
-		time.Sleep(45 * time.Second)
+		wantRootOf(s, "2s1", "2s1 3s1")
 		two, rootsOfTwo := meshLeaf(s, "2s1")
 		three, rootsOfThree := meshLeaf(s, "3s1")
 		harness.Must(s.T, ca.Verify(two, rootsOfThree.CertPool(), time.Now()), ca.Verify(three, rootsOfTwo.CertPool(), time.Now()))
-		if len(rootsOfTwo.Roots) != 2 || s.Nodes["2s1"].Logs.FilterMessageSnippet("may not cross-sign").Len() != 1 {
-			s.T.Errorf("%d roots, or no warning", len(rootsOfTwo.Roots))
-		}
+		s.Consistently(45*time.Second, "after the promotion", func() error {
+			roots := lab.Insist(s, "2s1", rpc.CARoots, &rpc.CARootsRequest{}).Roots.Roots
+			warnings := s.Nodes["2s1"].Logs.FilterMessageSnippet("may not cross-sign").Len()
+			if len(roots) != 2 || warnings != 1 {
+				return fmt.Errorf("%d roots and %d warnings, want 2 and 1", len(roots), warnings)
+			}
+			return nil
+		})
 	})
 }
 
@@ -597,12 +647,9 @@ func TestPromoteAndRebuildWithoutTheToken(t *testing.T) {
 func TestReplicationResumesSoon(t *testing.T) {
 	lab.WithPromotable(t, "1s1 2s1", lab.Promotable, func(s *lab.Sites) {
 		s.Down("1s1")
-		time.Sleep(5 * time.Minute)
+		time.Sleep(5 * time.Minute) // the backoff reaches its limit
 		s.Up("1s1")
 		token := s.Manager("1s1", "after the outage", false)
-		time.Sleep(8 * time.Second)
-		if s.Nodes["2s1"].Store.State().ACLs(nil).Token(token.AccessorID) == nil {
-			s.T.Error("dc2 lacks the new token")
-		}
+		s.Eventually(8*time.Second, "the primary is back", s.HasToken("2s1", token, true))
 	})
 }

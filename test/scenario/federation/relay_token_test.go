@@ -32,7 +32,7 @@ func withChain(t *testing.T, test func(c chain)) {
 			c.grant(dc, lab.ReadAll)
 			c.create(dc)
 		}
-		time.Sleep(10 * time.Second)
+		s.AwaitDNSTokens()
 		s.PlaceEverywhere()
 		test(c)
 	}, hcl)
@@ -57,34 +57,38 @@ func (c chain) revoke(dc int) {
 // lineUp leaves each datacenter only its neighbours.
 func (c chain) lineUp() {
 	for _, pair := range [][2]string{{"1", "3"}, {"1", "4"}, {"2", "4"}} {
-		c.Between(pair[0], pair[1], c.Net.Cut)
+		c.Sever(pair[0], pair[1])
 	}
-	time.Sleep(20 * time.Second)
+	time.Sleep(20 * time.Second) // the deadline for finding relays; a call would help the servers to find them
 }
 
-// endsCall checks that the two ends of the chain can call each other.
-func (c chain) endsCall(when string) {
-	c.T.Helper()
-	for from, to := range map[string]string{"5s1": "dc1", "1s1": "dc5"} {
-		in := &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: to, Token: lab.RootToken}}}
-		if _, err := rpc.Call(c.T.Context(), c.Nodes[from].Caller, rpc.CatalogNodes, in); err != nil {
-			c.T.Errorf("%s: a call from %s to %s: %v", when, from, to, err)
+// endsCall looks at whether the two ends of the chain can call each other.
+func (c chain) endsCall() lab.Look {
+	return func() error {
+		for from, to := range map[string]string{"5s1": "dc1", "1s1": "dc5"} {
+			in := &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: to, Token: lab.RootToken}}}
+			if _, err := rpc.Call(c.T.Context(), c.Nodes[from].Caller, rpc.CatalogNodes, in); err != nil {
+				return fmt.Errorf("a call from %s to %s: %w", from, to, err)
+			}
 		}
+		return nil
 	}
 }
 
-// problem checks the line that a server's status has for a datacenter. An empty want stands for no line.
-func (c chain) problem(when, key, dc, want string) {
-	c.T.Helper()
-	out, _ := overview(c.Sites, key, 2*time.Second)
-	got := ""
-	for _, p := range out.Problems {
-		if p.Datacenter == dc {
-			got += p.Text
+// problem looks at the line that a server's status has for a datacenter. An empty want stands for no line.
+func (c chain) problem(key, dc, want string) lab.Look {
+	return func() error {
+		out, _ := overview(c.Sites, key, 2*time.Second)
+		got := ""
+		for _, p := range out.Problems {
+			if p.Datacenter == dc {
+				got += p.Text
+			}
 		}
-	}
-	if !strings.Contains(got, want) || (want == "" && got != "") || strings.Contains(got, "accessor") {
-		c.T.Errorf("%s: %s says of %s: %q, want %q", when, key, dc, got, want)
+		if !strings.Contains(got, want) || (want == "" && got != "") || strings.Contains(got, "accessor") {
+			return fmt.Errorf("%s says of %s: %q, want %q", key, dc, got, want)
+		}
+		return nil
 	}
 }
 
@@ -100,10 +104,7 @@ func TestCallsNeedNoDNSToken(t *testing.T) {
 			withChain(t, func(c chain) {
 				spoil(c)
 				c.lineUp()
-				for range 5 {
-					c.endsCall("in a line")
-					time.Sleep(3 * time.Second)
-				}
+				c.Consistently(12*time.Second, "in a line", c.endsCall())
 			})
 		})
 	}
@@ -116,26 +117,25 @@ func TestDeletedTokenOfRelay(t *testing.T) {
 		c.lineUp()
 		c.Expect("at first", "3s1 4s1 5s1", web, "NOERROR 10.9.0.1")
 		c.revoke(3)
-		time.Sleep(10 * time.Second)
-		c.endsCall("deleted")
-		c.Expect("deleted", "3s1", web, "SERVFAIL")
-		c.Expect("deleted", "4s1 5s1", web, "NOERROR stale 10.9.0.1")
-		c.problem("deleted", "3s1", "dc1", "is not valid there")
-		c.problem("deleted", "4s1", "dc1", "the DNS token of server 3s1 of dc3")
-		c.problem("deleted", "5s1", "dc1", "")
-		c.problem("deleted", "1s1", "dc5", "")
+		deleted := lab.All(
+			c.endsCall(),
+			c.Answers("3s1", web, "SERVFAIL"),
+			c.Answers("4s1 5s1", web, "NOERROR stale 10.9.0.1"),
+			c.problem("3s1", "dc1", "is not valid there"),
+			c.problem("4s1", "dc1", "the DNS token of server 3s1 of dc3"),
+			c.problem("5s1", "dc1", ""),
+			c.problem("1s1", "dc5", ""))
+		c.Eventually(10*time.Second, "deleted", deleted)
+		c.Consistently(10*time.Second, "deleted", deleted)
 
 		c.create(3)
-		time.Sleep(10 * time.Second)
-		c.Expect("repaired", "3s1 4s1 5s1", web, "NOERROR 10.9.0.1")
-		c.problem("repaired", "4s1", "dc1", "")
+		c.Eventually(10*time.Second, "repaired", c.Answers("3s1 4s1 5s1", web, "NOERROR 10.9.0.1"), c.problem("4s1", "dc1", ""))
 
 		c.revoke(3)
 		for _, dc := range []int{5, 4} {
-			time.Sleep(10 * time.Second)
+			time.Sleep(10 * time.Second) // the length of the relay's outage
 			c.revoke(dc)
-			time.Sleep(5 * time.Second)
-			c.Expect("revoked behind that relay", fmt.Sprint(dc, "s1"), web, "SERVFAIL")
+			c.Eventually(5*time.Second, "revoked behind that relay", c.Answers(fmt.Sprint(dc, "s1"), web, "SERVFAIL"))
 		}
 	})
 }
@@ -148,18 +148,13 @@ func TestNarrowTokenBehindRelay(t *testing.T) {
 		for _, dc := range []int{5, 3} { // on a link, and in the WAN pool
 			key := fmt.Sprint(dc, "s1")
 			c.grant(dc, lab.ReadWeb)
-			time.Sleep(20 * time.Second)
-			c.problem("narrow", key, "dc1", cause)
+			c.Eventually(20*time.Second, "narrow", c.problem(key, "dc1", cause))
 			c.grant(dc, lab.ReadAll)
-			time.Sleep(25 * time.Second)
-			c.problem("wide again", key, "dc1", "")
-			c.Expect("wide again", key, web, "NOERROR 10.9.0.1")
+			c.Eventually(25*time.Second, "wide again", c.problem(key, "dc1", ""), c.Answers(key, web, "NOERROR 10.9.0.1"))
 		}
 		c.grant(3, lab.ReadWeb)
-		time.Sleep(5 * time.Second)
-		c.Expect("narrow", "3s1", web, "SERVFAIL")
-		c.Between("1", "3", c.Net.Heal)
-		time.Sleep(20 * time.Second)
-		c.Expect("with a direct path", "3s1", web, "NOERROR 10.9.0.1")
+		c.Eventually(5*time.Second, "narrow", c.Answers("3s1", web, "SERVFAIL"))
+		c.Mend("1", "3")
+		c.Eventually(20*time.Second, "with a direct path", c.Answers("3s1", web, "NOERROR 10.9.0.1"))
 	})
 }

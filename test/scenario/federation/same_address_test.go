@@ -18,7 +18,7 @@ func TestOverlappingRanges(t *testing.T) {
 	advertised := map[string]string{"2s2": `advertise_addr_wan = "10.0.0.2"`, "2s3": `advertise_addr_wan = "10.0.0.3"`}
 	lab.WithSites(t, "1s1 1s2 1s3 2s1 2s2 2s3", func(key string) string { return advertised[key] + "\n" }, func(s *lab.Sites) {
 		s.Place("2s1", "web", "10.2.0.1")
-		time.Sleep(time.Second)
+		s.Settle()
 		s.Expect("with one reachable server", "1s1 1s2 1s3", "web.service.dc2", "NOERROR 10.2.0.1")
 		for _, key := range []string{"1s1", "1s2", "1s3"} {
 			in := &rpc.NodesRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc2"}}}
@@ -40,7 +40,7 @@ func TestSavedAddressIsChecked(t *testing.T) {
 		s.Nodes["2s1"].AwaitExit()
 		s.Add(lab.Spec{Key: "3s1", IP: s.Nodes["2s1"].IP, Server: true, Expect: 1, Flags: []string{"-datacenter=dc3", "-serf-wan-port=-1"}})
 		s.Up("3s1", "1s1")
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // the period in which warnings are counted
 		if n := s.Nodes["1s1"].Logs.FilterMessageSnippet(wrongServer).Len(); n != 1 {
 			s.T.Errorf("logged %d wrong addresses, want 1", n)
 		}

@@ -1,6 +1,7 @@
 package federation_test
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -24,25 +25,24 @@ func startClone(s *lab.Sites, like string, m lab.Spec) {
 	s.Up(m.Key)
 }
 
-// reports checks how many problems each server has with a datacenter's name.
-func reports(s *lab.Sites, when, keys string, want int) {
-	s.T.Helper()
-	for key := range strings.FieldsSeq(keys) {
-		if got := s.Nodes[key].FederationProblems(); len(got) != want {
-			s.T.Errorf("%s: %s reports %+v, want %d problems", when, key, got, want)
+// reports looks at how many problems each server has with a datacenter's name.
+func reports(s *lab.Sites, keys string, want int) lab.Look {
+	return s.Each(keys, func(n *lab.Node) error {
+		if got := n.FederationProblems(); len(got) != want {
+			return fmt.Errorf("it reports %+v, want %d problems", got, want)
 		}
-	}
+		return nil
+	})
 }
 
-// uses checks that names and calls for dc2 lead to the cluster that has this instance of web.
-func uses(s *lab.Sites, when, keys, addr string) {
-	s.T.Helper()
-	s.Expect(when, keys, "web.service.dc2", "NOERROR "+addr)
-	for key := range strings.FieldsSeq(keys) {
-		if got := called(s, key); got != addr {
-			s.T.Errorf("%s: a call at %s gives %q, want %s", when, key, got, addr)
+// uses looks at whether names and calls for dc2 lead to the cluster that has this instance of web.
+func uses(s *lab.Sites, keys, addr string) lab.Look {
+	return lab.All(s.Answers(keys, "web.service.dc2", "NOERROR "+addr), s.Each(keys, func(n *lab.Node) error {
+		if got := called(s, n.Key); got != addr {
+			return fmt.Errorf("a call gives %q, want %s", got, addr)
 		}
-	}
+		return nil
+	}))
 }
 
 // called returns the address of web's node as a call to dc2 gives it, or "".
@@ -74,8 +74,8 @@ func withClone(t *testing.T, name string, test func(s *lab.Sites, clone lab.Spec
 	t.Parallel()
 	lab.WithSites(t, "1s1 1c1 2s1 3s1", nil, func(s *lab.Sites) {
 		s.Place("2s1", "web", "10.2.0.1")
-		time.Sleep(time.Second)
-		uses(s, "at first", "1s1 1c1 3s1", "10.2.0.1")
+		s.Settle()
+		s.Now("at first", uses(s, "1s1 1c1 3s1", "10.2.0.1"))
 		test(s, lab.Spec{Key: "9s1", Name: name, Flags: []string{"-retry-join-wan=1s1"}})
 	})
 }
@@ -84,9 +84,8 @@ func TestKnownClusterStays(t *testing.T) {
 	withClone(t, "other", func(s *lab.Sites, clone lab.Spec) {
 		startClone(s, "2s1", clone)
 		s.Place("9s1", "web", "10.9.0.1")
-		time.Sleep(15 * time.Second)
-		uses(s, "beside the clone", "1s1 1c1 3s1", "10.2.0.1")
-		reports(s, "beside the clone", "1s1 2s1 3s1 9s1", 1)
+		s.Consistently(15*time.Second, "beside the clone", uses(s, "1s1 1c1 3s1", "10.2.0.1"))
+		s.Now("beside the clone", reports(s, "1s1 2s1 3s1 9s1", 1))
 		for _, key := range []string{"1s1", "2s1", "3s1"} {
 			if n := s.Nodes[key].Logs.FilterMessage(secondCluster).Len(); n != 1 {
 				s.T.Errorf("%s has logged the clone %d times", key, n)
@@ -98,30 +97,27 @@ func TestKnownClusterStays(t *testing.T) {
 		}
 
 		s.Net.Cut(s.Nodes["1s1"].IP, s.Nodes["2s1"].IP)
-		time.Sleep(20 * time.Second)
-		uses(s, "through a relay", "1s1 1c1", "10.2.0.1")
+		time.Sleep(staleTime)
+		s.Eventually(20*time.Second-staleTime, "through a relay", uses(s, "1s1 1c1", "10.2.0.1"))
 		s.Net.HealAll()
 
 		s.Down("2s1")
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the length of the outage
 		s.Down("1s1", "3s1")
 		s.Up("1s1", "3s1")
 		s.Add(lab.Spec{Key: "1s2", Server: true, Join: []string{"1s1"}, Flags: []string{"-datacenter=dc1"}})
 		s.Up("1s2")
-		for range 7 {
-			time.Sleep(10 * time.Second)
-			for _, key := range []string{"1s1", "1s2", "1c1", "3s1"} {
-				if got, _ := s.Ask(key, "web.service.dc2"); strings.Contains(got, "10.9.0.1") || called(s, key) != "" {
-					s.T.Fatalf("%s uses the clone while the known cluster is down: %s", key, got)
-				}
+		s.Consistently(70*time.Second, "the known cluster is down", s.Each("1s1 1s2 1c1 3s1", func(n *lab.Node) error {
+			if got := n.Ask("web.service.dc2"); strings.Contains(got, "10.9.0.1") || called(s, n.Key) != "" {
+				return fmt.Errorf("it answers or calls the clone; DNS gives %q", got)
 			}
-		}
+			return nil
+		}))
 		s.Expect("the known cluster is down", "1s1 1c1", "web.service.dc2", "NOERROR stale 10.2.0.1")
-		reports(s, "the known cluster is down", "1s1 1s2 3s1", 1)
+		s.Now("the known cluster is down", reports(s, "1s1 1s2 3s1", 1))
 
 		s.Up("2s1")
-		time.Sleep(30 * time.Second)
-		uses(s, "the known cluster is back", "1s1 1s2 1c1 3s1", "10.2.0.1")
+		s.Eventually(30*time.Second, "the known cluster is back", uses(s, "1s1 1s2 1c1 3s1", "10.2.0.1"))
 	})
 }
 
@@ -132,19 +128,19 @@ func TestAcceptSecondCluster(t *testing.T) {
 			withClone(t, name, func(s *lab.Sites, clone lab.Spec) {
 				startClone(s, "2s1", clone)
 				s.Place("9s1", "web", "10.9.0.1")
-				time.Sleep(10 * time.Second)
+				s.Eventually(10*time.Second, "the clone is noticed", reports(s, "1s1 3s1", 1))
 				for _, key := range []string{"1c1", "3s1"} { // repeating it changes nothing
 					if got, want := accept(s, key, "dc2", "").Cluster, s.Nodes["9s1"].Store.ClusterID(); got != want {
 						s.T.Errorf("accepted cluster %s at %s, want %s", got, key, want)
 					}
-					time.Sleep(5 * time.Second)
-					uses(s, "accepted", "1s1 1c1 3s1", "10.9.0.1")
+					s.Eventually(5*time.Second, "accepted", uses(s, "1s1 1c1 3s1", "10.9.0.1"))
+					s.Consistently(5*time.Second, "accepted", uses(s, "1s1 1c1 3s1", "10.9.0.1"))
 				}
 				s.Down("1s1")
 				s.Up("1s1")
-				time.Sleep(20 * time.Second)
-				uses(s, "after a restart", "1s1 1c1 3s1", "10.9.0.1")
-				s.Expect("the accepted cluster is a member", "9s1", "consul.service.dc3", "NOERROR "+s.Nodes["3s1"].IP)
+				time.Sleep(staleTime)
+				s.Eventually(20*time.Second-staleTime, "after a restart", uses(s, "1s1 1c1 3s1", "10.9.0.1"),
+					s.Answers("9s1", "consul.service.dc3", "NOERROR "+s.Nodes["3s1"].IP)) // the accepted cluster is a member
 			})
 		})
 	}
@@ -157,14 +153,11 @@ func TestRestoreIntoSecondCluster(t *testing.T) {
 		harness.Must(s.T, err)
 		defer archive.Close()
 		s.Down("2s1")
-		time.Sleep(2 * time.Minute)
+		s.Eventually(2*time.Minute, "gossip notices the failure", hasFailed(s, "2s1"))
 		startClone(s, "2s1", clone)
-		time.Sleep(10 * time.Second)
-		s.Expect("awaiting a restore", "1s1 1c1", "web.service.dc2", "NOERROR stale 10.2.0.1")
+		s.Consistently(10*time.Second, "awaiting a restore", s.Answers("1s1 1c1", "web.service.dc2", "NOERROR stale 10.2.0.1"))
 		harness.Must(s.T, s.Nodes["9s1"].Store.Restore(s.T.Context(), archive))
-		time.Sleep(15 * time.Second)
-		uses(s, "restored", "1s1 1c1 3s1", "10.2.0.1")
-		reports(s, "restored", "1s1 3s1", 0)
+		s.Eventually(15*time.Second, "restored", uses(s, "1s1 1c1 3s1", "10.2.0.1"), reports(s, "1s1 3s1", 0))
 	})
 }
 
@@ -177,8 +170,7 @@ func TestQuickRebuild(t *testing.T) {
 		for _, addr := range []string{"10.2.0.1", "10.2.0.2", "10.2.0.3"} {
 			harness.Must(s.T, s.Stop(n), os.RemoveAll(n.Dir()), s.Start(n))
 			s.Place("2s1", "web", addr)
-			time.Sleep(10 * time.Second)
-			uses(s, "rebuilt", "1s1", addr)
+			s.Eventually(10*time.Second, "rebuilt", uses(s, "1s1", addr))
 		}
 	})
 }
@@ -191,15 +183,14 @@ func TestCloneWithLink(t *testing.T) {
 			t.Parallel()
 			lab.WithLinks(t, "1s1 2s1 3s1", map[string]string{"2": "1s1:8300", "3": "1s1:8300"}, func(s *lab.Sites) {
 				s.Place("2s1", "web", "10.2.0.1")
+				s.Settle()
 				settings := slices.DeleteFunc(slices.Clone(s.Nodes["2s1"].Args), func(a string) bool { return !strings.HasPrefix(a, "-hcl") })
 				startClone(s, "2s1", lab.Spec{Key: "9s1", Name: name, Flags: settings})
 				s.Place("9s1", "web", "10.9.0.1")
-				time.Sleep(20 * time.Second)
-				uses(s, "beside the clone", "1s1 3s1", "10.2.0.1")
-				reports(s, "beside the clone", "1s1 2s1 3s1 9s1", 1)
+				s.Consistently(20*time.Second, "beside the clone", uses(s, "1s1 3s1", "10.2.0.1"))
+				s.Now("beside the clone", reports(s, "1s1 2s1 3s1 9s1", 1))
 				accept(s, "3s1", "dc2", "")
-				time.Sleep(20 * time.Second)
-				uses(s, "accepted", "1s1 3s1", "10.9.0.1")
+				s.Eventually(20*time.Second, "accepted", uses(s, "1s1 3s1", "10.9.0.1"))
 				if s.Nodes["2s1"].Store.State().Cluster().Epoch != 0 || s.Nodes["9s1"].Store.State().Cluster().Epoch == 0 {
 					s.T.Error("the command reached the wrong cluster")
 				}
@@ -215,21 +206,19 @@ func TestClonedPrimary(t *testing.T) {
 	t.Parallel()
 	const cloneToken = "99999999-0000-4000-8000-000000000009"
 	lab.WithSites(t, "1s1 2s1", func(string) string { return lab.Denying(lab.RootToken, false) }, func(s *lab.Sites) {
+		s.AwaitReplication()
 		hcl := strings.ReplaceAll(lab.Denying(lab.RootToken, false), lab.RootToken, cloneToken)
 		startClone(s, "1s1", lab.Spec{Key: "9s1", Flags: []string{"-retry-join-wan=2s1", "-hcl=" + hcl}})
 		e, err := configentry.DecodeJSON([]byte(`{"Kind":"service-defaults","Name":"cloned"}`))
 		harness.Must(s.T, err)
 		lab.Insist(s, "9s1", rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: rpc.Target{Token: cloneToken}, Put: e})
-		time.Sleep(time.Minute)
+		s.Consistently(time.Minute, "beside the primary", hasEntries(s, "2s1", ""))
 		in := &rpc.AcceptDatacenterRequest{Target: rpc.Target{Token: cloneToken}, Name: "dc1"}
 		if _, err := rpc.Call(s.T.Context(), s.Nodes["2s1"].Caller, rpc.AcceptDatacenter, in); err == nil {
 			s.T.Error("the clone's token accepted the clone beside the primary")
 		}
 		s.Down("1s1")
-		time.Sleep(3 * time.Minute)
-		if _, entries := s.Nodes["2s1"].Store.State().ConfigEntries().List(nil, ""); len(entries) > 0 {
-			s.T.Errorf("copied %d entries from the clone", len(entries))
-		}
+		s.Consistently(3*time.Minute, "without the primary", hasEntries(s, "2s1", ""))
 		if out := accept(s, "2s1", "dc1", cloneToken); !out.Replicates {
 			s.T.Errorf("got %+v, want the replication to continue", out)
 		}
