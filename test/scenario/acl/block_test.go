@@ -42,36 +42,51 @@ func withBlockLab(t *testing.T, keys, dns, settings string, test func(b blockLab
 		b := blockLab{e, create("", true).SecretID, create(lab.VictimSecret, false)}
 		b.Place("2s1", "web", "10.2.0.1")
 		b.Place("1s1", "web", "10.1.0.1")
-		time.Sleep(35 * time.Second) // for refused subscriptions to be tried again
+		b.AwaitDNSTokens()
 		test(b)
 	})
 }
 
-// wants sends a request such as "PUT /v1/kv/a BODY" to each of the agents, and checks the status and a part of the body.
-func (b blockLab) wants(keys, token, request string, status int, text string) {
-	b.T.Helper()
-	for key := range strings.FieldsSeq(keys) {
-		if code, body := b.Nodes[key].Send(token, request); code != status || !strings.Contains(body, text) {
-			b.T.Errorf("%s at %s: %d %.200s; want %d with %q", request, key, code, body, status, text)
+// replies sends a request such as "PUT /v1/kv/a BODY" to each of the agents, and looks at the status and a part of the body.
+func (b blockLab) replies(keys, token, request string, status int, text string) lab.Look {
+	return b.Each(keys, func(n *lab.Node) error {
+		if code, body := n.Send(token, request); code != status || !strings.Contains(body, text) {
+			return fmt.Errorf("%s: %d %.200s; want %d with %q", request, code, body, status, text)
 		}
-	}
+		return nil
+	})
 }
 
-// victimGets checks the status that the victim gets for a read, a write and an endpoint of the agent.
-func (b blockLab) victimGets(keys string, status int) {
+// wants is a single look at replies.
+func (b blockLab) wants(keys, token, request string, status int, text string) {
 	b.T.Helper()
+	b.Now("a request", b.replies(keys, token, request, status, text))
+}
+
+// victimGets looks at the status that the victim gets for a read, a write and an endpoint of the agent.
+func (b blockLab) victimGets(keys string, status int) lab.Look {
+	var looks []lab.Look
 	for _, request := range []string{"GET /v1/agent/self", "GET /v1/catalog/nodes?stale", "PUT /v1/kv/a"} {
-		b.wants(keys, lab.VictimSecret, request, status, "")
+		looks = append(looks, b.replies(keys, lab.VictimSecret, request, status, ""))
 	}
+	return lab.All(looks...)
+}
+
+// reconnect ends a cut, and waits until the calls of dc2 reach the primary.
+func (b blockLab) reconnect() {
+	b.T.Helper()
+	b.Net.HealAll()
+	b.Eventually(time.Minute, "the primary is back", b.replies("2s1", lab.RootToken, "GET /v1/catalog/nodes?dc=dc1", http.StatusOK, ""))
+	b.Settle()
 }
 
 func (b blockLab) block() {
 	b.T.Helper()
 	b.wants("2c1", b.admin, "PUT /v1/acl/block/"+b.victim.AccessorID, http.StatusOK, b.victim.AccessorID)
-	time.Sleep(200 * time.Millisecond)
+	time.Sleep(200 * time.Millisecond) // the deadline after which the first request must be refused
 }
 
-func (b blockLab) cutOff() { b.Between("1", "2", b.Net.Cut) }
+func (b blockLab) cutOff() { b.Sever("1", "2") }
 
 // TestBlockWhileCutOff blocks a token that all caches hold, and checks that it stays refused over a restart and after the
 // return of the primary.
@@ -81,35 +96,35 @@ func TestBlockWhileCutOff(t *testing.T) {
 			settings := fmt.Sprintf("down_policy = %q, enable_token_replication = %t", policy, replicated)
 			t.Run(fmt.Sprint(policy, " ", replicated), func(t *testing.T) {
 				withBlockLab(t, "1s1 2s1 2c1", "", settings, func(b blockLab) {
-					b.victimGets("2s1 2c1", http.StatusOK)
+					b.Now("at first", b.victimGets("2s1 2c1", http.StatusOK))
 					b.cutOff()
 					var waiting sync.WaitGroup
 					var status int
 					waiting.Go(func() { status, _ = b.Nodes["2c1"].Send(lab.VictimSecret, "GET /v1/kv/b?index=100000&wait=3s") })
-					time.Sleep(time.Second)
+					time.Sleep(time.Second) // the query blocks for a third of its wait
 					b.block()
-					b.victimGets("2s1 2c1", http.StatusForbidden)
+					refused := b.victimGets("2s1 2c1", http.StatusForbidden)
+					b.Now("blocked", refused)
 					if waiting.Wait(); status != http.StatusForbidden {
 						t.Errorf("a running blocking query has ended with status %d", status)
 					}
 					b.wants("2s1 2c1", lab.VictimSecret, "GET /v1/agent/self", http.StatusForbidden, "is blocked in datacenter dc2")
-					b.victimGets("1s1", http.StatusOK)
+					b.Now("in the primary", b.victimGets("1s1", http.StatusOK))
 
 					time.Sleep(time.Minute) // the caches expire
-					b.victimGets("2s1 2c1", http.StatusForbidden)
+					b.Now("without caches", refused)
 					b.Down("2s1")
 					b.wants("2c1", lab.VictimSecret, "GET /v1/agent/self", http.StatusForbidden, "is blocked")
 					b.Up("2s1")
-					time.Sleep(15 * time.Second)
-					b.victimGets("2s1 2c1", http.StatusForbidden)
+					b.Eventually(15*time.Second, "the server is back", b.replies("2s1 2c1", b.admin, "PUT /v1/kv/c", http.StatusOK, ""))
+					b.Now("after a restart", refused)
 
-					b.Net.HealAll()
-					time.Sleep(time.Minute)
-					b.victimGets("2s1 2c1", http.StatusForbidden)
+					b.reconnect()
+					time.Sleep(30 * time.Second) // the caches expire, and the replication resumes
+					b.Now("with the primary", refused)
 					b.wants("2c1", b.admin, "GET /v1/acl/blocks", http.StatusOK, b.victim.AccessorID)
 					b.wants("2c1", b.admin, "DELETE /v1/acl/block/"+b.victim.AccessorID, http.StatusOK, "true")
-					time.Sleep(2 * time.Second)
-					b.victimGets("2s1 2c1", http.StatusOK)
+					b.Eventually(2*time.Second, "unblocked", b.victimGets("2s1 2c1", http.StatusOK))
 				})
 			})
 		}
@@ -155,16 +170,16 @@ func TestBlockedDNSToken(t *testing.T) {
 		b.Expect("blocked", "2s1 2c1", "web.service", "SERVFAIL")
 		b.Expect("blocked", "2c1", "web.service.dc1", "SERVFAIL")
 		b.wants("2c1", b.admin, "DELETE /v1/acl/block/"+b.victim.AccessorID, http.StatusOK, "true")
-		time.Sleep(35 * time.Second)
-		b.Expect("unblocked", "2s1 2c1", "web.service", "NOERROR 10.2.0.1")
+		b.Eventually(35*time.Second, "unblocked", b.Answers("2s1 2c1", "web.service", "NOERROR 10.2.0.1"))
+		time.Sleep(2 * time.Second) // the server saves its commit index, so that it does not restart with the block
 
 		b.Down("2s1")
 		b.Up("2s1")
-		time.Sleep(15 * time.Second)
-		b.Expect("with saved rights", "2s1", "web.service", "NOERROR stale 10.2.0.1")
+		b.Eventually(15*time.Second, "with saved rights",
+			b.replies("2c1", b.admin, "GET /v1/acl/blocks", http.StatusOK, ""), b.Answers("2s1", "web.service", "NOERROR stale 10.2.0.1"))
 		b.block()
-		time.Sleep(5 * time.Second) // each check of the token waits for the primary
-		b.Expect("blocked again", "2s1", "web.service", "SERVFAIL")
+		// Each check of the token waits for the primary.
+		b.Eventually(5*time.Second, "blocked again", b.Answers("2s1", "web.service", "SERVFAIL"))
 	})
 }
 
@@ -173,24 +188,22 @@ func TestBlockedDNSToken(t *testing.T) {
 func TestBlockOfDeletedToken(t *testing.T) {
 	withBlockLab(t, "1s1 2s1 2c1", "", "enable_token_replication = false", func(b blockLab) {
 		deletion := "DELETE /v1/acl/token/" + b.victim.AccessorID
-		b.victimGets("2s1 2c1", http.StatusOK)
+		b.Now("at first", b.victimGets("2s1 2c1", http.StatusOK))
 		b.cutOff()
-		for range 2 { // before and after gossip has noticed the cut
-			b.wants("2s1 2c1", lab.RootToken, deletion, http.StatusInternalServerError, `"consul acl token block"`)
-			time.Sleep(time.Minute)
-		}
+		advises := b.replies("2s1 2c1", lab.RootToken, deletion, http.StatusInternalServerError, `"consul acl token block"`)
+		b.Now("just cut off", advises)
+		time.Sleep(time.Minute) // gossip notices the cut
+		b.Now("cut off", advises)
 		b.block()
-		b.victimGets("2c1", http.StatusForbidden) // an agent learns of a block when it checks a token
-		b.Net.HealAll()
-		time.Sleep(time.Minute)
+		b.Now("blocked", b.victimGets("2c1", http.StatusForbidden)) // an agent learns of a block when it checks a token
+		b.reconnect()
 		b.wants("2c1", lab.RootToken, deletion, http.StatusOK, "true")
-		time.Sleep(time.Minute)
-		b.wants("2c1", b.admin, "GET /v1/acl/blocks", http.StatusOK, "TokenGoneTime")
+		b.Eventually(time.Minute, "deleted", b.replies("2c1", b.admin, "GET /v1/acl/blocks", http.StatusOK, "TokenGoneTime"))
 		b.cutOff()
 		b.wants("2c1", b.admin, "DELETE /v1/acl/block/"+b.victim.AccessorID, http.StatusOK, "true")
-		time.Sleep(time.Second)
-		b.wants("2s1 2c1", lab.VictimSecret, "GET /v1/agent/self", http.StatusForbidden, "")
-		b.wants("2s1 2c1", lab.VictimSecret, "PUT /v1/kv/a", http.StatusForbidden, "")
+		b.Consistently(time.Second, "unblocked",
+			b.replies("2s1 2c1", lab.VictimSecret, "GET /v1/agent/self", http.StatusForbidden, ""),
+			b.replies("2s1 2c1", lab.VictimSecret, "PUT /v1/kv/a", http.StatusForbidden, ""))
 	})
 }
 
@@ -200,7 +213,7 @@ func TestBlockOutlivesPromotion(t *testing.T) {
 		victim := s.Manager("1s1", "leaked", false)
 		s.WantToken("2s1", victim, true)
 		s.Down("1s1")
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the length of the outage
 		lab.Insist(s, "2s1", rpc.ACLBlock, &rpc.ACLBlockRequest{Target: s.AsRoot().Target, Accessor: victim.AccessorID})
 		asVictim := rpc.Target{Token: victim.SecretID}
 		if _, err := s.TryPromote("2s1", rpc.PromoteRequest{Target: asVictim}); !errors.Is(err, fault.Denied) {
@@ -209,10 +222,12 @@ func TestBlockOutlivesPromotion(t *testing.T) {
 		s.PromoteWith("2s1", lab.RootToken)
 		s.Up("1s1")
 		s.WantPrimary("1s1 2s1", "dc2")
-		time.Sleep(time.Minute)
-		_, err := rpc.Call(s.T.Context(), s.Nodes["2s1"].Caller, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: asVictim})
-		if !errors.Is(err, fault.Denied) {
-			t.Errorf("the token after the promotion: %v", err)
-		}
+		s.Consistently(time.Minute, "after the promotion", func() error {
+			_, err := rpc.Call(s.T.Context(), s.Nodes["2s1"].Caller, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: asVictim})
+			if !errors.Is(err, fault.Denied) {
+				return fmt.Errorf("resolving the token: %v, want a denial", err)
+			}
+			return nil
+		})
 	})
 }
