@@ -201,19 +201,19 @@ func TestOwnProcess(t *testing.T) {
 	}
 }
 
-// TestIdle holds 10,000 connections, through as many pairs of agents as the limit of files needs.
-func TestIdle(t *testing.T) {
+// BenchmarkIdle holds 10,000 connections, through as many pairs of agents as the limit of files needs.
+func BenchmarkIdle(b *testing.B) {
 	const total = 10000
 	var files syscall.Rlimit
 	must(0, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))
 	pairs := int(4*total/files.Max) + 1
-	start(t, "mesh.test", "echo", "127.0.0.1:7000", "a")
-	newAgent(t, 1)
+	start(b, "mesh.test", "echo", "127.0.0.1:7000", "a")
+	newAgent(b, 1)
 	var agents []*agent
 	addr := func(i int) string { return fmt.Sprint("127.0.0.1:", 9000+i%pairs) }
 	for i := range pairs {
-		agents = append(agents, newAgent(t, 10+i, service("db", 7000)), newAgent(t, 100+i, strings.Replace(caller("db"), "9000", fmt.Sprint(9000+i), 1)))
-		reaches(t, addr(i), 'a')
+		agents = append(agents, newAgent(b, 10+i, service("db", 7000)), newAgent(b, 100+i, strings.Replace(caller("db"), "9000", fmt.Sprint(9000+i), 1)))
+		reaches(b, addr(i), 'a')
 	}
 	memory := func() (sum float64) {
 		for _, a := range agents {
@@ -227,10 +227,13 @@ func TestIdle(t *testing.T) {
 		c, _, err := greeted(addr(i))
 		all = append(all, must(c, err))
 	}
-	t.Logf("%d idle connections through %d pairs of agents: %.1f KB at each end", total, pairs, (memory()-before)/total/2e3)
-	for _, c := range all {
-		must(0, exchange(c, 10))
+	grown := memory() - before
+	for b.Loop() {
+		for _, c := range all {
+			must(0, exchange(c, 10))
+		}
 	}
+	b.ReportMetric(grown/total/2e3, "KB/end")
 }
 
 func TestTraefik(t *testing.T) {
