@@ -3,10 +3,12 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"consul.internal/agent/tokens"
 	"consul.internal/internal/tlsx"
 	"consul.internal/test/memnet"
 )
@@ -25,8 +27,7 @@ func WithSites(t *testing.T, keys string, hcl func(key string) string, test func
 		if hcl != nil {
 			s.configure(hcl)
 		}
-		s.Up(s.Order...)
-		s.Settle()
+		s.start()
 		test(s)
 	})
 }
@@ -50,8 +51,7 @@ func WithLinks(t *testing.T, keys string, hubs map[string]string, test func(s *S
 		for dc, hub := range hubs {
 			s.onlyDials(dc, hub[:1], hubs)
 		}
-		s.Up(s.Order...)
-		s.Settle()
+		s.start()
 		test(s)
 	})
 }
@@ -72,6 +72,19 @@ func newSites(t *testing.T, keys string, hubs map[string]string) *Sites {
 		s.Add(m)
 	}
 	return s
+}
+
+// start starts all agents, and waits until they have settled. If the secondaries may replicate, it also waits for their first copies,
+// so that a test can take the primary away at once.
+func (s *Sites) start() {
+	s.T.Helper()
+	s.Up(s.Order...)
+	s.Settle()
+	secondaries := slices.DeleteFunc(s.Running(true), func(n *Node) bool { return n.Primary() == n.Datacenter() })
+	lacksToken := func(n *Node) bool { return n.Settings.ACL.Enabled && n.Tokens.Get(tokens.Replication) != RootToken }
+	if len(secondaries) > 0 && !slices.ContainsFunc(secondaries, lacksToken) {
+		s.AwaitReplication()
+	}
 }
 
 func (s *Sites) configure(hcl func(key string) string) {

@@ -1,5 +1,5 @@
-// Package simrun builds the simulation, and runs each plan in a process of its own. The commands test/simulate and test/mutate use it
-// in the root of the repository. The other end is TestPlan in test/simulation.
+// Package simrun builds the simulation, and runs each plan in a process of its own. The commands test/simulate, test/mutate and
+// test/stress use it in the root of the repository. The other end is TestPlan in test/simulation.
 package simrun
 
 import (

@@ -206,7 +206,6 @@ func TestClonedPrimary(t *testing.T) {
 	t.Parallel()
 	const cloneToken = "99999999-0000-4000-8000-000000000009"
 	lab.WithSites(t, "1s1 2s1", func(string) string { return lab.Denying(lab.RootToken, false) }, func(s *lab.Sites) {
-		s.AwaitReplication()
 		hcl := strings.ReplaceAll(lab.Denying(lab.RootToken, false), lab.RootToken, cloneToken)
 		startClone(s, "1s1", lab.Spec{Key: "9s1", Flags: []string{"-retry-join-wan=2s1", "-hcl=" + hcl}})
 		e, err := configentry.DecodeJSON([]byte(`{"Kind":"service-defaults","Name":"cloned"}`))
