@@ -91,6 +91,7 @@ func (w *world) rebuildStolenSite() { w.rebuildFromBackup(true) }
 func (w *world) rebuildFromBackup(stolen bool) {
 	dc := pick(w.random, []model.Datacenter{w.primary, w.anyDatacenter()})
 	w.focus = dc
+	reported := w.enrolmentStatus(w.servers(dc)[0]).Rollback.IsOpen()
 	w.outdateBackup(dc)
 	servers, moves := w.servers(dc), stolen || w.random.IntN(2) == 0
 	first := servers[0]
@@ -133,6 +134,9 @@ func (w *world) rebuildFromBackup(stolen bool) {
 	w.by(Return, deadline, w.allHaveReturned)
 	setAstray(false)
 	w.awaitRestore(dc)
+	if w.enrolmentStatus(first).Rollback.IsOpen() && !reported { // the repair of old disks would hide a wrong key
+		w.abort(Keys, "%s has met a later gossip key than that of its rebuild, and reports that its disk was put back", first)
+	}
 	w.change(func() { w.ledger.open = true })
 
 	if !stolen && w.random.IntN(2) == 0 {
