@@ -439,12 +439,7 @@ func (s *Store) confirmLeadership() error {
 	if term == 0 || term != n.CurrentTerm() || n.stopping.Load() {
 		return s.notLeader()
 	}
-	if err := s.await(s.ctx, n, n.VerifyLeader()); err != nil {
-		if err = s.classify(err); errors.Is(err, fault.Unknown) {
-			return s.notLeader() // a read has no side effects, so the caller can safely retry it
-		}
-		return err
-	}
+	n.VerifyLeader() // only for its heartbeats
 	if !s.awaitMajority(term, began) {
 		return s.notLeader()
 	}
@@ -458,8 +453,9 @@ func (s *Store) confirmLeadership() error {
 // awaitMajority waits until a majority has acknowledged heartbeats that were sent at or after the given time. It returns false if
 // this server is no longer the leader for term.
 //
-// raft's VerifyLeader triggers these heartbeats, but its result is not sufficient. It counts non-voters. It also counts replies to
-// earlier messages, which a paused leader finds in its socket buffers on resuming.
+// raft's VerifyLeader triggers these heartbeats, but its result is of no use. It counts non-voters. It also counts replies to
+// earlier messages, which a paused leader finds in its socket buffers on resuming. And it never comes if the servers that it waits
+// for are removed meanwhile, which would block all later rounds.
 func (s *Store) awaitMajority(term uint64, since time.Time) bool {
 	const recheck = 20 * time.Millisecond // polls for loss of leadership, which takes at most leaseTimeout
 	for n := s.node.Load(); n != nil && n.State() == raft.Leader && n.CurrentTerm() == term && !s.gate.IsShut(); {

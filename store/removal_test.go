@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -157,5 +158,22 @@ func TestPromotionWaitsForRemoval(t *testing.T) {
 			t.Errorf("PromoteServer(b) during its removal = %v, want NotFound", err)
 		}
 		removal.Wait()
+	})
+}
+
+// TestRemovalDuringConsistentRead removes the other one of two voters, while a consistent read waits for its answer.
+func TestRemovalDuringConsistentRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := grown(t, "b")
+		leader := l.leader()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		l.cutBetween("a", "b")
+		during := make(chan error, 1)
+		go func() { during <- leader.VerifyLeader(ctx) }()
+		synctest.Wait()
+		if err := errors.Join(l.depart("b"), <-during, leader.VerifyLeader(ctx)); err != nil {
+			t.Errorf("the removal, a read during it and a read after it return %v, want no error", err)
+		}
 	})
 }
