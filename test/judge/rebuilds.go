@@ -91,7 +91,6 @@ func (w *world) rebuildStolenSite() { w.rebuildFromBackup(true) }
 func (w *world) rebuildFromBackup(stolen bool) {
 	dc := pick(w.random, []model.Datacenter{w.primary, w.anyDatacenter()})
 	w.focus = dc
-	reported := w.enrolmentStatus(w.servers(dc)[0]).Rollback.IsOpen()
 	w.outdateBackup(dc)
 	servers, moves := w.servers(dc), stolen || w.random.IntN(2) == 0
 	first := servers[0]
@@ -117,6 +116,7 @@ func (w *world) rebuildFromBackup(stolen bool) {
 		e, err = w.initRestore(first, r)
 		return err
 	})
+	w.checkKeyWins(dc, e.Identity.Ledger.LAN)
 	setAstray := func(astray bool) {
 		for _, m := range w.clients(dc) {
 			w.change(func() { m.astray = astray })
@@ -134,9 +134,6 @@ func (w *world) rebuildFromBackup(stolen bool) {
 	w.by(Return, deadline, w.allHaveReturned)
 	setAstray(false)
 	w.awaitRestore(dc)
-	if w.enrolmentStatus(first).Rollback.IsOpen() && !reported { // the repair of old disks would hide a wrong key
-		w.abort(Keys, "%s has met a later gossip key than that of its rebuild, and reports that its disk was put back", first)
-	}
 	w.change(func() { w.ledger.open = true })
 
 	if !stolen && w.random.IntN(2) == 0 {
@@ -149,6 +146,16 @@ func (w *world) rebuildFromBackup(stolen bool) {
 		w.sleep(5, 15)
 		w.by(Revocations, w.now()+followLimit, w.formersAreLockedOut)
 		switchOff()
+	}
+}
+
+// checkKeyWins checks that the gossip key of a rebuild is later than that of each client agent (docs/internals/rebuilds.md). The agents
+// return even if it is not, because the repair for old disks then replaces the key.
+func (w *world) checkKeyWins(dc model.Datacenter, rebuilt trust.Keyring) {
+	for _, m := range w.clients(dc) {
+		if has := w.identityOf(m).Ledger.LAN.Generation; has >= rebuilt.Generation {
+			w.abort(Keys, "the gossip key of the rebuild has generation %d, but %s has generation %d", rebuilt.Generation, m, has)
+		}
 	}
 }
 
