@@ -274,7 +274,7 @@ func (a *agent) clusterIDs() []string {
 	return ids
 }
 
-// wipe deletes the agent's data.
+// wipe deletes the agent's data, so that not even a power cut brings it back.
 func (a *agent) wipe() error {
 	if a.disk == nil {
 		return os.RemoveAll(a.dir)
@@ -283,7 +283,8 @@ func (a *agent) wipe() error {
 	for _, e := range entries {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(a.dir, e.Name())))
 	}
-	return err
+	dir, errOpen := os.Open(a.dir)
+	return errors.Join(err, errOpen, dir.Sync(), dir.Close())
 }
 
 // slowFor is the delay that slowSync adds to each fsync.
