@@ -22,7 +22,8 @@
 // Some writers rename objects and move nodes under running drains (renames.go). Two programs in each datacenter contend for a lock
 // (locks.go, locks_check.go). The states of a datacenter's servers are compared with each other and with a snapshot (states.go).
 //
-// The judge repairs an agent only as the manual tells an operator to (astray.go, rebuilds.go).
+// The agents start through test/lab, as those of the scenarios do. The judge repairs an agent only as the manual tells an operator to
+// (astray.go, rebuilds.go).
 //
 // DrawShort starts close to a rare event instead (plan_short.go), and Shrink removes the steps that a failure does not need. Package
 // test/simrun runs a plan under the overlay of test/replay, which also fixes the order of goroutines and the agents' own random numbers.
