@@ -91,6 +91,9 @@ func (c *campaign) follow(ctx context.Context, plan judge.Plan, guarded bool) er
 	if err != nil {
 		return err
 	}
+	if plan.Patch != "" && plan.Patch != c.program.Patch {
+		c.say("%s was saved with PATCH=%s, which this run lacks, so it is no repeat", name(plan), plan.Patch)
+	}
 	expected, source := "", ""
 	if plan.Commit == c.program.Commit && plan.Commit != "" && !strings.HasSuffix(plan.Commit, "+") && plan.Patch == c.program.Patch {
 		expected, source = plan.Hash, "the saved run"
