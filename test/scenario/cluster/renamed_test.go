@@ -86,7 +86,8 @@ func TestRenamedAgent(t *testing.T) {
 	}
 }
 
-// TestRenameKeepsServices checks that a renamed agent's service is in the catalog at every moment, whoever registers the new name.
+// TestRenameKeepsServices checks that a renamed agent's service is in the catalog at every moment, whether the
+// leader or the agent registers the new name.
 func TestRenameKeepsServices(t *testing.T) {
 	for _, c := range []struct {
 		name    string

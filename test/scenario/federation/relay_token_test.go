@@ -75,7 +75,7 @@ func (c chain) endsCall() lab.Look {
 	}
 }
 
-// problem looks at the line that a server's status has for a datacenter. An empty want stands for no line.
+// problem looks at the line that a server's status has for a datacenter. An empty want means no line.
 func (c chain) problem(key, dc, want string) lab.Look {
 	return func() error {
 		out, _ := overview(c.Sites, key, 2*time.Second)
