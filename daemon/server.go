@@ -39,9 +39,13 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.backups = archiver.New(s.Snapshots, archiver.Deps{
+	backups := archiver.Deps{
 		Store: d.store, Datacenter: s.Node.Datacenter, Node: s.Node.Name, DataDir: s.Raft.DataDir, Log: d.log.Named("snapshots"),
-	})
+	}
+	if d.keeper != nil {
+		backups.AwaitLedger = func(ctx context.Context) { d.srv.Enrolment.AwaitStored(ctx) }
+	}
+	d.backups = archiver.New(s.Snapshots, backups)
 	leases := &leader.Leases{Store: d.store, Log: log, Metrics: d.opts.Metrics}
 	d.opts.Metrics.OnCollect(func() { d.opts.Metrics.Gauge(metrics.SessionActive).Set(float64(leases.Active())) })
 	heartbeats := &leader.Heartbeats{Store: d.store, Log: log}

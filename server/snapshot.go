@@ -38,6 +38,9 @@ func (s *Server) writeSnapshot(ctx context.Context, ask *rpc.SnapshotRequest, ou
 	if err := s.Authorize(ctx, ask.Target, acl.ACL, "", acl.Write); err != nil {
 		return err
 	}
+	if s.Enrolment.Enrolled() {
+		s.Enrolment.AwaitStored(ctx)
+	}
 	return s.Store.Save(ctx, func(index uint64) (io.Writer, error) {
 		out.meta = rpc.ReadMeta{
 			Index: index, KnownLeader: s.Store.LeaderAddr() != "", LastContact: s.Store.Age(), Consistency: opts.Consistency,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-memdb"
 
@@ -104,6 +105,28 @@ func (s *Ops) storedLedger() (_ *trust.Ledger, ours bool) {
 	}
 	id := s.keeper.State()
 	return &stored.Ledger, stored.Site == id.Self.Site && len(stored.Ledger.Roots) > 0 && !id.Ledger.IsForeign(&stored.Ledger)
+}
+
+// ledgerWait limits AwaitStored. The leader needs only one pass.
+const ledgerWait = 5 * time.Second
+
+// AwaitStored waits until the state contains the ledger, because a site cannot be rebuilt from a snapshot without it. The leader
+// writes the ledger just after its first election, and after a restore. A snapshot without it still has the users' data, so a timeout
+// is only logged.
+func (s *Ops) AwaitStored(ctx context.Context) {
+	wait, cancel := context.WithTimeout(ctx, ledgerWait)
+	defer cancel()
+	for wait.Err() == nil {
+		ws := memdb.NewWatchSet()
+		s.version(ws)
+		if _, ours := s.storedLedger(); ours {
+			return
+		}
+		_ = ws.WatchCtx(wait) // fails only when wait is done
+	}
+	if ctx.Err() == nil {
+		s.Log.Warn(`this snapshot lacks the enrolment records, which "consul init -restore" needs; save another one when an enrolled server leads`)
+	}
 }
 
 func (s *Ops) records() (active, revoked []*generic.Object) {

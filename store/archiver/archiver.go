@@ -43,6 +43,8 @@ type Deps struct {
 	Datacenter, Node string
 	DataDir          string // empty if raft keeps nothing on disk
 	Log              *zap.Logger
+	// AwaitLedger waits until the state contains the enrolment ledger. It is nil unless the server is enrolled.
+	AwaitLedger func(context.Context)
 }
 
 // Archiver saves, verifies, copies and deletes one server's archives.
@@ -119,6 +121,9 @@ func (a *Archiver) backUpIfDue(ctx context.Context) error {
 	}
 	if !a.current() {
 		return errBehind
+	}
+	if a.deps.AwaitLedger != nil {
+		a.deps.AwaitLedger(ctx)
 	}
 	saved, err := a.save(ctx)
 	if err != nil {

@@ -242,6 +242,20 @@ func TestOnlyCurrentStateIsSaved(t *testing.T) {
 	})
 }
 
+func TestBackupAwaitsLedger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, stored := newServer(t, t.TempDir(), "n1", "aaaaaaaa"), make(chan struct{})
+		s.deps.AwaitLedger = func(context.Context) { <-stored }
+		var wg sync.WaitGroup
+		wg.Go(func() { s.runFor(time.Minute) })
+		synctest.Wait()
+		s.wantFiles()
+		close(stored)
+		wg.Wait()
+		s.wantFiles(at("01T00"))
+	})
+}
+
 // TestFailedSave checks that a failure is reported, changes no file, and is retried.
 func TestFailedSave(t *testing.T) {
 	for want, plant := range map[string]func(*server){
