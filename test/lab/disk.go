@@ -68,6 +68,7 @@ func copySparse(from, to string) error {
 		return err
 	}
 	defer in.Close()
+	readOnDemand(in)
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
