@@ -64,6 +64,9 @@ var edits = []edit{
 	{"sync/mutex.go", 1, "isync \"internal/sync\"\n)\n", "isync \"internal/sync\"\n\"internal/runtime/sys\"\n_ \"unsafe\"\n)\n" + tick},
 	{"sync/rwmutex.go", 1, "import (\n", "import (\n\"internal/runtime/sys\"\n"},
 
+	// A goroutine that waits for the disk lets the others get much further than one that waits for a lock.
+	prepend("os/file_posix.go", "func (f *File) Sync() error", "runtime.ReplaySync()"),
+
 	// The order of a map or a sync.Map depends neither on the process nor on addresses.
 	{"runtime/alg.go", 2, "bootstrapRand()", "replayRand()"},
 	prepend("runtime/rand.go", "func maps_rand() uint64", "return replayOrder()"),
