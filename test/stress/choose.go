@@ -70,7 +70,21 @@ func (o options) choose(ctx context.Context) (targets []target, _ error) {
 			targets = append(targets, target{dir, tests, slices.Contains(append(p.TestImports, p.XTestImports...), labPackage)})
 		}
 	}
-	return targets, nil
+	return targets, unmatched(o.run, targets)
+}
+
+// unmatched returns an error if an alternative of RUN selects no test, because the others would then pass for it.
+func unmatched(run string, targets []target) error {
+	if !strings.Contains(run, "|") || strings.ContainsAny(run, `([\`) {
+		return nil
+	}
+	for part := range strings.SplitSeq(run, "|") {
+		wanted, err := regexp.Compile("^" + part + "$")
+		if err != nil || !slices.ContainsFunc(targets, func(t target) bool { return slices.ContainsFunc(t.tests, wanted.MatchString) }) {
+			return fmt.Errorf("%q in RUN matches none of the chosen tests; check its spelling, and PACKAGES", part)
+		}
+	}
+	return nil
 }
 
 // tests returns the package's relative directory, and the names of the tests in each of its files.

@@ -47,3 +47,12 @@ func TestResults(t *testing.T) {
 		}
 	}
 }
+
+func TestUnmatched(t *testing.T) {
+	targets := []target{{tests: []string{"TestA"}}, {tests: []string{"TestB"}}}
+	for run, refused := range map[string]bool{"": false, "TestA|TestB": false, "Test(A|B)": false, "TestA|TestC": true, "TestA|B": true} {
+		if err := unmatched(run, targets); (err != nil) != refused {
+			t.Errorf("unmatched(%q) = %v, want an error: %t", run, err, refused)
+		}
+	}
+}
