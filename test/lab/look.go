@@ -2,6 +2,7 @@ package lab
 
 import (
 	"errors"
+	"os"
 	"time"
 )
 
@@ -57,10 +58,19 @@ func (c *Cluster) Await(within time.Duration, ok func() bool) bool { return awai
 // poll returns the result of the first look that holds, or of the last one.
 func poll(within time.Duration, look Look) (err error) {
 	await(within, func() bool {
+		finishInstant()
 		err = look()
 		return err == nil
 	})
 	return err
+}
+
+// finishInstant lets the agents finish what they do at this instant of fake time. Otherwise the real speed of the disk would decide
+// how far they have come when the test takes its next step. A seeded schedule explores those orders, and repeats them.
+func finishInstant() {
+	if os.Getenv(ScheduleVariable) == "" {
+		time.Sleep(time.Nanosecond)
+	}
 }
 
 // await never pauses beyond the deadline. A long wait looks less often, so that an hour of fake time stays cheap.
