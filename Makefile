@@ -23,8 +23,8 @@ export GOFLAGS := $(sort -trimpath $(shell $(GO) env GOFLAGS 2>/dev/null))
 # Tests that start the program use this binary; see test/harness.
 WITH_BINARY = CONSUL_BINARY=$(abspath $(BINARY))
 # GOTEST is go test that also names the skipped tests. Many tests mostly wait, so more
-# of them run at once than a small machine has cores.
-GOTEST = $(WITH_BINARY) $(GO) run ./test/summary $(GO) test -json -p $(JOBS) -parallel $(JOBS)
+# of them run at once than a small machine has cores. make check runs vet.
+GOTEST = $(WITH_BINARY) $(GO) run ./test/summary $(GO) test -json -vet=off -p $(JOBS) -parallel $(JOBS)
 JOBS     ?= 4
 PACKAGES ?= ./...
 # These two have targets of their own, which print their counts.

@@ -46,6 +46,9 @@ func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error 
 		if reply, ok := out.(*rpc.NodeReply); ok {
 			reply.Node = w.nodes[in.Node]
 			for _, n := range w.nodes {
+				if reply.Node != nil {
+					break
+				}
 				if n.ID == in.Node {
 					reply.Node = n
 				}

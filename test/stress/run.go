@@ -84,6 +84,7 @@ func (r *runner) repeat(ctx context.Context, program string, t target, schedules
 func (r *runner) once(ctx context.Context, program string, a attempt) error {
 	cmd := exec.CommandContext(ctx, program, "-test.run=^"+a.test+"$", "-test.v", "-test.timeout=10m", fmt.Sprint("-test.short=", r.short))
 	cmd.Dir = a.dir
+	cmd.Env = append(cmd.Environ(), fmt.Sprint("GOMAXPROCS=", max(2, runtime.GOMAXPROCS(0))))
 	if a.schedule != 0 {
 		cmd.Env = append(cmd.Environ(), fmt.Sprint(lab.ScheduleVariable, "=", a.schedule), "GOMAXPROCS=1", "TZ=UTC")
 	}

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,7 +51,6 @@ const attackVariable = "HOSTILE_TEST_ATTACK"
 func TestMain(m *testing.M) {
 	spec := os.Getenv(attackVariable)
 	if spec == "" {
-		debug.SetGCPercent(400) // clusters in fake time make much garbage and have a small heap
 		m.Run()
 		return
 	}
