@@ -23,14 +23,14 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	near := distances.New(d.caller, d.pools.Coordinate, d.tokens.DNS)
 	d.wg.Go(func() { near.Run(ctx) })
 	deps := dnsserver.Deps{
-		Source: d.views.all, Joining: d.pools.Joining, Logger: d.log.Named("dns"),
-		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()),
+		Source: d.views.all, Logger: d.log.Named("dns"),
+		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentRoster(d.hasLeader()),
 		Near: near.ByNode, Clock: d.opts.Clock, Sockets: d.opts.Sockets, Loaded: d.views.loaded,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version, Caller: d.caller, Audit: d.audit,
 	}
 	preloader := resolve.NewPreloader(d.views.all, resolve.Name{
-		Client: steer.Client{Datacenter: d.settings.Node.Datacenter}, Datacenters: deps.Datacenters, Joining: deps.Joining,
+		Client: steer.Client{Datacenter: d.settings.Node.Datacenter}, Datacenters: deps.Datacenters,
 	})
 	d.wg.Go(func() { preloader.Run(ctx) })
 	deps.Virtual = preloader.Want

@@ -39,7 +39,7 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		deps.Backups = d.backups
 	}
 	shares := steered.Deps{
-		Views: d.views.all, Datacenters: d.pools.CurrentDatacenters(d.hasLeader()), Joining: d.pools.Joining, DNSToken: d.tokens.DNS,
+		Views: d.views.all, Datacenters: d.pools.CurrentRoster(d.hasLeader()), DNSToken: d.tokens.DNS,
 		Agent: steer.Client{Datacenter: d.settings.Node.Datacenter, Node: d.settings.Node.Name},
 	}
 	if l := d.settings.Node.Locality; l != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"net"
-	"time"
 
 	"consul.internal/configs"
 	"consul.internal/federation/pools"
@@ -28,7 +27,7 @@ func (d *Daemon) newPools() *pools.Pools {
 			c := d.store.State().Cluster()
 			return c.ID, c.Origin
 		},
-		Followed:    d.views.followed.AddNames,
+		Followed:    d.views.followed.Names,
 		Unsynced:    func() bool { return d.present.Load() && d.local.ReportUnsynced() },
 		Sync:        func() { d.local.SyncSoon() },
 		AddressLost: d.addressLost,
@@ -40,7 +39,7 @@ func (d *Daemon) newPools() *pools.Pools {
 	}
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon
-		deps.ExpectedBranches = func() []string { return k.State().Ledger.ExpectedBranches(time.Now()) }
+		deps.Sites = func() []string { return k.State().Sites }
 		deps.Revoked = func(datacenter, server string) bool { return k.State().Ledger.IsRevokedServer(datacenter, server) }
 		deps.Trusts = func(server string) bool { return k.State().Ledger.TrustsServer(k.State().Self.Site, server) }
 	}

@@ -37,19 +37,20 @@ func (d *Daemon) openProxy(ctx context.Context) error {
 	}
 	cfg := *s.Connect.Proxy
 	cfg.Node, cfg.NodeID, cfg.Locality = s.Node.Name, d.nodeID, s.Node.Locality
-	datacenters := d.pools.CurrentDatacenters(d.hasLeader())
+	datacenters := d.pools.CurrentRoster(d.hasLeader())
 	if s.Connect.ProxySocket != "" {
 		d.newFeed(source, func() proxyprocess.Settings {
+			list := datacenters(ctx)
 			return proxyprocess.Settings{
 				Config: cfg, LogLevel: int8(d.log.Level()), Default: source.Default(),
-				Datacenters: datacenters(), Known: source.Datacenters(), Joining: d.pools.Joining(),
+				Datacenters: list.All(), Known: source.Datacenters(), Joining: list.Partial,
 			}
 		})
 		return nil
 	}
 	d.proxy = proxy.New(cfg, proxy.Deps{
-		Datacenters: datacenters, Joining: d.pools.Joining,
-		Source: source, Owner: source.Owner, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
+		Datacenters: datacenters,
+		Source:      source, Owner: source.Owner, Log: d.log.Named("proxy"), Metrics: d.opts.Metrics,
 	})
 	d.views.all.OnChange(func(_ string, changed view.Subject) {
 		if changed.Kind == view.KindPolicy {

@@ -66,7 +66,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	}
 	d.savedRights = rights.Load(d.viewsDir(), primary, d.log)
 	d.srv = server.New(cfg, server.Deps{
-		Joining: d.pools.Joining, Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
+		Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
 		Links: d.federationLinks, Problems: d.federationProblems,
 		BackupBefore: d.backups.Before,
 		RoundTrips:   d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember, Deregistered: d.askToSync,

@@ -209,7 +209,7 @@ func (v *views) fullBudget(d *Daemon) *view.FullBudget {
 func (v *views) newRemote(ctx context.Context, d *Daemon, own datacenters.Own, budget *view.Budget) (err error) {
 	s := d.settings
 	deps := datacenters.Deps{
-		Own: own, Source: d.router, Budget: budget, Known: d.pools.Known, Logger: d.log.Named("views"), Refused: d.dnsRefused(),
+		Own: own, Source: d.router, Budget: budget, Decide: d.pools.Decide, Logger: d.log.Named("views"), Refused: d.dnsRefused(),
 		Services: d.router.ServiceNames, Clock: d.opts.Clock,
 	}
 	if s.Server.Enabled {
@@ -238,7 +238,7 @@ func (v *views) openRemote(d *Daemon) {
 	if v.copies != nil {
 		v.all.Restore(v.copies.Datacenters())
 	}
-	v.all.SetDatacenters(v.followed.AddNames(nil))
+	v.all.SetDatacenters(v.followed.Names())
 }
 
 // openQueries creates the cache of prepared queries for DNS and loads its saved results.

@@ -128,7 +128,7 @@ func newResolving(t testing.TB, change func(*Config)) *resolving {
 	}
 	views, err := datacenters.New(datacenters.Config{Datacenter: "dc1", Mirror: view.RemoteMirrorConfig}, datacenters.Deps{
 		Own: view.NewLocal("dc1", s.dir), Source: places{}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(),
-		Known: places{}.known, Refused: keepRefusal,
+		Decide: places{}.decide, Refused: keepRefusal,
 	})
 	if err != nil {
 		t.Fatal(err)

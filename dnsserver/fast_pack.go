@@ -127,7 +127,7 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	now := time.Now()
 	began := p.s.fast.elapsed(now)
 	rec := p.s.newRecorder(p.live, began)
-	z := p.live.packed.zone.For(p.client).With(rec, keepOrder).WithDatacenters(rec.datacenters, rec.joining)
+	z := p.live.packed.zone.For(p.client).With(rec, keepOrder).WithDatacenters(rec.datacenters)
 	name := z.Parse(p.name)
 	if !p.worthTrying(name, cmp.Or(name.Datacenter, z.Home()), nameError) && !z.Owns(p.s.fast.noWait, name) {
 		return nil, none, false

@@ -11,6 +11,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/model/catalog"
+	"consul.internal/model/roster"
 	"consul.internal/view"
 )
 
@@ -123,19 +124,16 @@ func (r *recorder) Below(ctx context.Context, dc, name string) bool {
 
 // datacenters returns the cached list of datacenters and records that the answer depends on it. It serves as
 // authdns.Options.Datacenters.
-func (r *recorder) datacenters() []string {
+func (r *recorder) datacenters(context.Context) roster.List {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.listed = true
 	if r.listing == nil {
 		r.unusable = true
-		return nil
+		return roster.List{}
 	}
-	return r.listing.names
+	return r.listing.List
 }
-
-// joining returns the cached result of Deps.Joining. It serves as authdns.Options.Joining.
-func (r *recorder) joining() bool { return r.listing != nil && r.listing.joining }
 
 // validity returns the answer's dependencies and expiry time. began is the time just before the answer's first lookup. validity
 // reports false if the fast path's list of datacenters is full.

@@ -19,6 +19,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/roster"
 	"consul.internal/view"
 )
 
@@ -40,7 +41,7 @@ func turned(n int, swap func(i, j int)) {
 
 // withoutMerging lists "all" as a datacenter, so that this label merges no answers. The slow path shuffles merged answers twice,
 // so their order under turned differs from that of the fast path.
-func withoutMerging() []string { return []string{"dc1", "all"} }
+func withoutMerging(context.Context) roster.List { return roster.List{Known: []string{"dc1", "all"}} }
 
 // samePaths compares the replies of the fast and the slow path byte by byte, and
 // reports whether the fast path had one.

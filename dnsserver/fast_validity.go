@@ -1,10 +1,11 @@
 package dnsserver
 
 import (
-	"slices"
+	"context"
 	"time"
 
 	"consul.internal/dnsserver/fastpath"
+	"consul.internal/model/roster"
 	"consul.internal/view"
 )
 
@@ -75,13 +76,11 @@ func (m *moment) stamp(d *fastpath.Dependency) uint64 {
 	return m.stamps[slot].present
 }
 
-// datacenterCache caches the results of Deps.Datacenters and Deps.Joining. The fast path cannot call those functions, because they may wait
-// for a server.
+// datacenterCache caches the result of Deps.Datacenters. The fast path cannot call that function, because it may wait for a server.
 type datacenterCache struct {
-	names   []string
-	joining bool
-	stamp   uint64        // incremented when names or joining changes; never 0
-	at      time.Duration // when the list was read, relative to fast.start
+	roster.List
+	stamp uint64        // incremented when the list changes; never 0
+	at    time.Duration // when the list was read, relative to fast.start
 }
 
 // listingLasts is how long the fast path uses a cached list of datacenters. Once the list expires, one query takes the slow path
@@ -97,16 +96,18 @@ func (f *fast) listed(clock time.Duration) *datacenterCache {
 }
 
 // listDatacenters calls Deps.Datacenters for the slow path, and caches the result for the fast path.
-func (s *Server) listDatacenters() []string {
+func (s *Server) listDatacenters(ctx context.Context) roster.List {
 	old := s.fast.listing.Load()
-	next := &datacenterCache{joining: s.deps.Joining(), stamp: 1}
-	next.names, next.at = s.deps.Datacenters(), s.fast.elapsed(time.Now())
+	next := &datacenterCache{List: s.deps.Datacenters(ctx), stamp: 1, at: s.fast.elapsed(time.Now())}
+	if ctx.Err() != nil { // the query had no time left to refresh the list
+		return next.List
+	}
 	if old != nil {
 		next.stamp = old.stamp
-		if old.joining != next.joining || !slices.Equal(old.names, next.names) {
+		if !old.Equal(next.List) {
 			next.stamp++
 		}
 	}
 	s.fast.listing.CompareAndSwap(old, next) // if this fails, a concurrent call stored an equally recent list
-	return next.names
+	return next.List
 }

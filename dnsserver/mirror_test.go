@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -21,6 +23,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/roster"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 )
@@ -130,7 +133,9 @@ func (all places) Session(ctx context.Context, dc string) (view.Session, error) 
 	return watched{s, p}, nil
 }
 
-func (all places) known(_ context.Context, dc string) (bool, error) { return all[dc] != nil, nil }
+func (all places) decide(_ context.Context, dc string) (roster.Verdict, error) {
+	return roster.List{Known: slices.Collect(maps.Keys(all))}.Decide(dc), nil
+}
 
 // clientView returns the view of a client agent in dc1 that knows dc2.
 func clientView(t testing.TB, all places) *datacenters.Views {
@@ -153,7 +158,7 @@ func clientViewBy(t testing.TB, all places, clock boottime.Clock) *datacenters.V
 	}
 	w, err := datacenters.New(datacenters.Config{Datacenter: "dc1", Mirror: view.RemoteMirrorConfig}, datacenters.Deps{
 		Own: own, Source: all, Budget: budget, Logger: log,
-		Known: all.known, Refused: keepRefusal, Clock: clock,
+		Decide: all.decide, Refused: keepRefusal, Clock: clock,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -202,7 +207,7 @@ func TestPathsAgreeFollowing(t *testing.T) {
 			steered := seed >= 12
 			if steered { // the slow path shuffles such answers twice, so only the catalog's order is the same on both paths
 				deps.Shuffle, deps.Random = keepOrder, func() uint64 { return draw }
-				deps.Datacenters = func() []string { return []string{"dc1", "dc2"} }
+				deps.Datacenters = roster.Of("dc1", "dc2")
 			}
 			cfg := shapeConfig(r, "127.0.0.1:0")
 			cfg.ClientLocalities = someLocalities

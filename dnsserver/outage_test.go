@@ -2,6 +2,7 @@ package dnsserver
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"consul.internal/internal/metrics"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/test/harness"
 	"consul.internal/view"
@@ -47,7 +49,8 @@ func newFederation(t *testing.T, change func(*Config)) *federation {
 	f.s, err = New(cfg, withStubs(Deps{
 		Source: f.views, Logger: zaptest.NewLogger(t, zaptest.Level(zap.ErrorLevel)), Shuffle: keepOrder,
 		Random: func() uint64 { return f.draw }, Agent: authdns.Agent{Node: "here", ID: "1", Locality: catalog.Locality{Zone: "a"}}, Metrics: f.metrics,
-		Datacenters: func() []string { return f.list }, Joining: func() bool { return f.joining }, Clock: f.machine.Clock,
+		Datacenters: func(context.Context) roster.List { return roster.List{Known: f.list, Partial: f.joining} },
+		Clock:       f.machine.Clock,
 	}))
 	if err != nil {
 		t.Fatal(err)

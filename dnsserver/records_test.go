@@ -20,6 +20,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/roster"
 	"consul.internal/test/harness"
 	"consul.internal/test/zones"
 	"consul.internal/view"
@@ -56,7 +57,7 @@ func ownNamesWith(t *testing.T, deps Deps, change func(*Config), all ...*dnszone
 	dir.SetReady()
 	views, err := datacenters.New(datacenters.Config{Datacenter: "dc1", Mirror: view.RemoteMirrorConfig}, datacenters.Deps{
 		Own: view.NewLocal("dc1", dir), Source: places{}, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zap.NewNop(),
-		Known: places{}.known, Refused: keepRefusal,
+		Decide: places{}.decide, Refused: keepRefusal,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +67,7 @@ func ownNamesWith(t *testing.T, deps Deps, change func(*Config), all ...*dnszone
 	if change != nil {
 		change(&cfg)
 	}
-	deps.Source, deps.Shuffle, deps.Datacenters = views, turned, func() []string { return []string{"dc1", "dc2"} }
+	deps.Source, deps.Shuffle, deps.Datacenters = views, turned, roster.Of("dc1", "dc2")
 	s, err := New(cfg, deps)
 	if err != nil {
 		t.Fatal(err)

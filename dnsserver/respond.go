@@ -203,12 +203,12 @@ func (s *Server) answer(req *request) (r *dns.Msg, stale bool) {
 	version := s.routingVersion(req.live)
 	clientAddr := req.clientAddr()
 	req.live = req.live.with(req.live.zone.For(clientAddr))
+	// The zone applies the shorter QueryTimeout to names in the local datacenter.
+	ctx := timeout.After(s.ctx, req.live.cfg.Limits.RemoteTimeout)
 	name := req.live.zone.Parse(question.Name)
 	if req.from.program && name.Arpa {
 		req.live = req.live.with(req.live.zone.ForPrograms())
 	}
-	// The zone applies the shorter QueryTimeout to names in the local datacenter.
-	ctx := timeout.After(s.ctx, req.live.cfg.Limits.RemoteTimeout)
 	a := req.live.zone.AnswerTo(ctx, name, question.Qtype, clientAddr)
 	ctx.Cancel()
 	if goesUpstream(name, question.Qtype, &a, req.msg.RecursionDesired) && s.mayAsk(a.Via, req.from) {

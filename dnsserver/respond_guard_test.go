@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"consul.internal/dnsserver/limit"
+	"consul.internal/model/roster"
 )
 
 // asked returns the reply to a client, or nil if the server sends none.
@@ -57,7 +58,7 @@ func TestAmplification(t *testing.T) {
 		const half = "0102030405060708"
 		for _, name := range []string{"web.service.consul.", "web.service.consul.", "wEb.service.any.consul."} {
 			if name == "wEb.service.any.consul." {
-				s.deps.Datacenters = func() []string { return []string{"dc1"} }
+				s.deps.Datacenters = roster.Of("dc1")
 				s.live.Store(s.compile(s.live.Load().cfg, nil))
 			}
 			first := asked(t, s, client{addr: far}, name, half)

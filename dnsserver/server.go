@@ -27,6 +27,7 @@ import (
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 	"consul.internal/model/clientnet"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
@@ -43,10 +44,9 @@ type Deps struct {
 	Hides   func(ctx context.Context, service string) bool   // reports whether ACLs hide a service; nil without ACLs
 	Virtual func(datacenter string, endpoints *view.Service) // called when a virtual IP is answered; must not block
 	Far     func() bool                                      // reports whether the servers are too far for QueryTimeout; nil on a server
-	Joining func() bool                                      // reports whether Datacenters may still be incomplete
 	Agent   authdns.Agent
-	// Datacenters lists all known datacenters, nearest first.
-	Datacenters func() []string
+	// Datacenters lists the datacenters for names that span them.
+	Datacenters roster.Source
 	// Services lists the local datacenter's services for DNS-SD browsing (see authdns.Options).
 	Services func(context.Context) (names []string, stale bool, err error)
 	// Near supplies node distances when Config.Sort is "near"; see authdns.Options.Near.
@@ -166,7 +166,7 @@ func (s *Server) compile(cfg Config, networks []clientnet.Network) *live {
 	opt := cfg.options()
 	opt.EntryNetworks = networks
 	opt.Execute, opt.Datacenters, opt.Services = s.deps.Execute, s.deps.Datacenters, s.deps.Services
-	opt.Hides, opt.Far, opt.Joining, opt.Agent = s.deps.Hides, s.deps.Far, s.deps.Joining, s.deps.Agent
+	opt.Hides, opt.Far, opt.Agent = s.deps.Hides, s.deps.Far, s.deps.Agent
 	opt.Random, opt.Virtual = s.deps.Random, s.deps.Virtual
 	if s.fast != nil {
 		opt.Datacenters = s.listDatacenters

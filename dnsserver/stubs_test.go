@@ -4,15 +4,13 @@ import (
 	"context"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/roster"
 )
 
 // withStubs fills in the required dependencies that a test has not set.
 func withStubs(d Deps) Deps {
 	if d.Datacenters == nil {
-		d.Datacenters = func() []string { return []string{"dc1"} }
-	}
-	if d.Joining == nil {
-		d.Joining = func() bool { return false }
+		d.Datacenters = roster.Of("dc1")
 	}
 	if d.Caller == nil {
 		d.Caller = noServers{}

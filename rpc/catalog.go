@@ -1,6 +1,9 @@
 package rpc
 
-import "consul.internal/model/catalog"
+import (
+	"consul.internal/model/catalog"
+	"consul.internal/model/roster"
+)
 
 // Operations on the catalog.
 var (
@@ -38,11 +41,25 @@ type DatacentersReply struct {
 	ReadMeta `cbor:"-" json:"-"` // only the calling agent's cache sets it
 
 	Datacenters []string
-	// Joining reports that the server has not reached the other datacenters yet, so Datacenters may be incomplete.
+	// Joining reports that Datacenters may be incomplete. Agents before 0.6.0 know only this field, and then deny no datacenter.
 	Joining bool `cbor:",omitempty"`
+	// Missing lists the enrolled sites that Datacenters lacks. OnlyMissing reports that they are the only reason for Joining.
+	Missing     []string `cbor:",omitempty"`
+	OnlyMissing bool     `cbor:",omitempty"`
 	// Primary is the primary datacenter. It is set only after a promotion, and overrides a client agent's configured
 	// primary_datacenter.
 	Primary string `cbor:",omitempty"`
+}
+
+// NewDatacentersReply returns the reply that carries a server's list.
+func NewDatacentersReply(l roster.List) *DatacentersReply {
+	missing := len(l.Missing) > 0
+	return &DatacentersReply{Datacenters: l.Known, Missing: l.Missing, Joining: l.Partial || missing, OnlyMissing: missing && !l.Partial}
+}
+
+// List undoes NewDatacentersReply.
+func (r *DatacentersReply) List() roster.List {
+	return roster.List{Known: r.Datacenters, Missing: r.Missing, Partial: r.Joining && !r.OnlyMissing}
 }
 
 // OverviewRequest asks for the number of nodes, services and checks by status.

@@ -123,8 +123,8 @@ func (s *Server) deregisterServices(ctx context.Context, d *catalog.Deregistrati
 	return nil
 }
 
-func (s *Server) catalogDatacenters(context.Context, *rpc.DatacentersRequest) (*rpc.DatacentersReply, error) {
-	out := &rpc.DatacentersReply{Datacenters: s.Datacenters(), Joining: s.Joining()}
+func (s *Server) catalogDatacenters(ctx context.Context, _ *rpc.DatacentersRequest) (*rpc.DatacentersReply, error) {
+	out := rpc.NewDatacentersReply(s.Roster(ctx))
 	if s.PromotionRecord() != nil {
 		out.Primary = s.Primary()
 	}

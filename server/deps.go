@@ -81,8 +81,6 @@ type Deps struct {
 	TransfersDomain func() bool
 	// Dial connects to the primary of a secondary zone by TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Joining reports whether this server has yet to learn which other datacenters exist.
-	Joining func() bool
 	// Leases tracks session TTLs while this server is the leader.
 	Leases Leases
 	// Heartbeat notes the heartbeat of a node while this server is the leader.

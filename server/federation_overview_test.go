@@ -12,6 +12,7 @@ import (
 	"consul.internal/internal/metrics"
 	"consul.internal/model/capability"
 	"consul.internal/model/condition"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
@@ -25,7 +26,7 @@ type knownSites struct {
 	names []string
 }
 
-func (k *knownSites) Datacenters() []string { return k.names }
+func (k *knownSites) Roster() roster.List { return roster.List{Known: k.names} }
 
 func (*knownSites) Call(ctx context.Context, _ string, _, _ any) error {
 	<-ctx.Done()

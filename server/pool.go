@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 
+	"github.com/hashicorp/go-memdb"
+
 	"consul.internal/acl"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
-	"github.com/hashicorp/go-memdb"
 )
 
 // Pools provides access to this agent's gossip pools.
@@ -28,8 +30,8 @@ type Pools interface {
 
 // DatacenterPool tracks the datacenters that this server can reach.
 type DatacenterPool interface {
-	// Datacenters returns all known datacenters, the local one first and the rest by distance.
-	Datacenters() []string
+	// Roster returns the list of datacenters.
+	Roster() roster.List
 	// ForgetDatacenter removes a datacenter permanently.
 	ForgetDatacenter(datacenter string) error
 }

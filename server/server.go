@@ -6,6 +6,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/mesh/authority"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/server/aclops"
 	"consul.internal/server/backend"
@@ -45,8 +46,10 @@ type streamHandler func(ctx context.Context, c rpc.Stream) error
 
 func New(cfg backend.Config, deps Deps) *Server {
 	b := backend.New(cfg, backend.Deps{
-		Store: deps.Store, Log: deps.Log, Remote: deps.Remote, Names: deps.Names, Peers: deps.Peers, Joining: deps.Joining,
-		Datacenters: deps.Datacenters.Datacenters, RemoteServers: deps.RemoteServers, Outdated: deps.Outdated,
+		Store: deps.Store, Log: deps.Log, Remote: deps.Remote, Names: deps.Names, Peers: deps.Peers,
+		Roster:        func(context.Context) roster.List { return deps.Datacenters.Roster() },
+		Datacenters:   func() []string { return deps.Datacenters.Roster().Known },
+		RemoteServers: deps.RemoteServers, Outdated: deps.Outdated,
 	}, deps.Primary)
 	s := &Server{Backend: b, Entries: configops.New(b), Drains: drainops.New(b), deps: deps, streams: map[string]streamHandler{}}
 	s.Zones = zoneops.New(b, zoneops.Deps{

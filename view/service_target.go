@@ -27,12 +27,11 @@ func (st State) Target(err error) steer.Target {
 	return t
 }
 
-// ErrJoining is returned for an unknown datacenter while the servers have not joined the WAN pool yet. The datacenter may still
-// exist.
+// ErrJoining is returned for an unknown datacenter while the list of datacenters is partial. The datacenter may still exist.
 var ErrJoining = fault.Newf(fault.Unavailable,
-	"the servers have not reached any retry_join_wan address yet, and do not know the other datacenters")
+	"the list of datacenters is not complete yet: no server has answered, or the servers are still looking for the other datacenters (retry_join_wan)")
 
-// Unlisted is a steer.Lookup for use before the servers have joined the WAN pool. It returns a single placeholder target, in the
+// Unlisted is a steer.Lookup for a partial list of datacenters. It returns a single placeholder target, in the
 // state Unknown, for all datacenters that cannot be listed yet.
 func Unlisted(context.Context) steer.Target {
 	return steer.Target{Datacenter: "(others)", State: steer.Unknown, Err: ErrJoining}

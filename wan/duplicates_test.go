@@ -395,7 +395,7 @@ func TestNameIsFreeAgain(t *testing.T) {
 				r.halt(r.known...)
 				time.Sleep(3 * time.Minute)
 				if end == "forget" {
-					err = r.hub.RemoveDatacenter("dc2")
+					err = r.hub.RemoveDatacenter("dc2", false)
 				}
 				time.Sleep(time.Minute)
 				r.start(r.clones...)

@@ -128,7 +128,7 @@ func TestGoneDatacenterStaysGone(t *testing.T) {
 		}
 	}
 	removals := map[string]func(*lab){
-		"forget":      func(l *lab) { must(l, l.pools["n1.dc1"].RemoveDatacenter("dc2")) },
+		"forget":      func(l *lab) { must(l, l.pools["n1.dc1"].RemoveDatacenter("dc2", false)) },
 		"force-leave": func(l *lab) { must(l, l.pools["n1.dc1"].ForceLeave("n1.dc2", false)) },
 		"prune":       func(l *lab) { must(l, l.pools["n1.dc1"].ForceLeave("n1.dc2", true)) },
 	}

@@ -254,12 +254,12 @@ func (p *Pool) expel(dc string) {
 }
 
 // RemoveDatacenter expels dc from the WAN pool. Every server drops dc's members and rejects
-// them until an operator explicitly joins one of them again.
-func (p *Pool) RemoveDatacenter(dc string) error {
+// them until an operator explicitly joins one of them again. An enrolled datacenter need not have members.
+func (p *Pool) RemoveDatacenter(dc string, enrolled bool) error {
 	if dc == p.cfg.Identity.Datacenter {
 		return fault.Newf(fault.Invalid, "%s is this server's own datacenter: only remote datacenters can be removed", dc)
 	}
-	known := false
+	known := enrolled
 	for _, m := range p.Members() {
 		if m.Tags["dc"] == dc {
 			known = true
@@ -283,8 +283,15 @@ func (p *Pool) RemoveDatacenter(dc string) error {
 	return nil
 }
 
-// IsRemoved reports whether a datacenter has left the pool or was removed from it, and has not been readmitted.
-func (p *Pool) IsRemoved(dc string) bool { return p.removed.has(dc) }
+// Forgotten returns the datacenters that were removed, and have not been readmitted.
+func (p *Pool) Forgotten() (names []string) {
+	for dc, m := range p.removed.all() {
+		if m.Gone {
+			names = append(names, dc)
+		}
+	}
+	return names
+}
 
 // ReadmitDatacenter undoes RemoveDatacenter.
 func (p *Pool) ReadmitDatacenter(dc string) error {

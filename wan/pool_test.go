@@ -223,7 +223,7 @@ func TestForget(t *testing.T) {
 		l.await(15*time.Second, "all know all", l.all("n1.dc1 n1.dc2 n1.dc3 n2.dc1"))
 		p := l.pools["n1.dc1"]
 		for name, want := range map[string]error{"dc1": fault.Invalid, "dc9": fault.NotFound, "dc2": fault.Conflict} {
-			if err := p.RemoveDatacenter(name); !errors.Is(err, want) {
+			if err := p.RemoveDatacenter(name, false); !errors.Is(err, want) {
 				t.Errorf("forget %s: %v", name, err)
 			}
 		}
@@ -235,7 +235,7 @@ func TestForget(t *testing.T) {
 		if got := names(p); !strings.Contains(got, "dc2") {
 			t.Errorf("a failed datacenter is one still: %q", got)
 		}
-		if err := p.RemoveDatacenter("dc2"); err != nil {
+		if err := p.RemoveDatacenter("dc2", false); err != nil {
 			t.Fatal(err)
 		}
 		gone := func() bool {

@@ -90,6 +90,7 @@ type State struct {
 	*trust.Identity
 	Version  trust.Version
 	Branches map[string]bool
+	Sites    []string // the names of trust.Ledger.Sites
 	// LAN and WAN are the results of trust.Ledger.Exposures.
 	LAN, WAN int
 	// TokenGeneration is the result of trust.Ledger.TokenGeneration.
@@ -265,6 +266,9 @@ func (k *Keeper) publish(id *trust.Identity) error {
 		return err
 	}
 	next := &State{Identity: id, Version: id.Ledger.Version(), Branches: id.Ledger.Branches(), Changed: make(chan struct{})}
+	for _, site := range id.Ledger.Sites() {
+		next.Sites = append(next.Sites, site.Datacenter)
+	}
 	next.LAN, next.WAN = id.Ledger.Exposures(id.Self.Site)
 	next.TokenGeneration = id.Ledger.TokenGeneration()
 	if old := k.State(); old != nil && old.TokenGeneration < next.TokenGeneration {

@@ -21,7 +21,7 @@ func (q *query) everywhere() bool {
 	if (dc != labelAny && dc != labelAll) || q.z.opt.Datacenters == nil || catalog.EqualFold(dc, q.z.opt.Datacenter) {
 		return false
 	}
-	return !slices.Contains(q.z.opt.Datacenters(), dc)
+	return !slices.Contains(q.z.opt.Datacenters(q.remoteCtx).All(), dc)
 }
 
 // answerFromAll answers with the instances of several targets.

@@ -12,6 +12,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/roster"
 	"consul.internal/view"
 )
 
@@ -130,7 +131,7 @@ func TestSeveralDatacenters(t *testing.T) {
 		{"l1.node.all.consul.", dns.TypeA, []string{"dc1"}, false, "NXDOMAIN\n" + soa},
 	} {
 		opt := options()
-		opt.Datacenters = func() []string { return tt.list }
+		opt.Datacenters = roster.Of(tt.list...)
 		z := authdns.New(opt, src, keepOrder)
 		r := z.Answer(t.Context(), z.Parse(tt.name), tt.qtype)
 		if got := lines(r); got != tt.want || r.Stale != tt.stale {

@@ -76,7 +76,7 @@ func (q *query) mesh() Reply {
 func (q *query) virtualElsewhere() Reply {
 	n := &resolve.Name{
 		Source: q.z.src.Endpoints, Service: q.name.Label, Client: q.z.ClientAt(q.client), Now: time.Now(),
-		Datacenters: q.z.opt.Datacenters, Joining: q.z.opt.Joining,
+		Datacenters: q.z.opt.Datacenters,
 	}
 	r := n.Route(q.ctx, q.remoteCtx)
 	if r.Policy.Traffic == nil {
@@ -114,7 +114,7 @@ func (q *query) virtual(svc *view.Service) Reply {
 	if q.z.Remote(q.name) {
 		known, ok := []string{q.name.Datacenter}, false
 		if q.z.opt.Datacenters != nil {
-			known = append(known, q.z.opt.Datacenters()...)
+			known = append(known, q.z.opt.Datacenters(q.remoteCtx).Known...)
 		}
 		if a, ok = catalog.RemoteVirtual(q.name.Datacenter, a, known); !ok {
 			return q.failed(fmt.Errorf(

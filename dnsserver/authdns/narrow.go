@@ -1,6 +1,7 @@
 package authdns
 
 import (
+	"context"
 	"slices"
 
 	"consul.internal/model/catalog"
@@ -32,7 +33,7 @@ func (z *Zone) namesPort(labels []string, at int) bool {
 	if _, valid := parseDatacenter(where); !valid {
 		return true
 	}
-	return !z.isDatacenter(labelPort)
+	return !z.isDatacenter(context.Background(), labelPort)
 }
 
 // parsePortParent parses the empty non-terminals above a named-port name: [<port>.]port[.<dc>[.dc]].

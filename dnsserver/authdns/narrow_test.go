@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/model/roster"
 )
 
 func TestDatacenterNamedPort(t *testing.T) {
-	opt := authdns.Options{Datacenters: func() []string { return []string{"dc1", "port"} }}
+	opt := authdns.Options{Datacenters: roster.Of("dc1", "port")}
 	opt.Domain, opt.Datacenter = "consul.", "dc1"
 	z := authdns.New(opt, nil, nil)
 	for name, want := range map[string][4]string{

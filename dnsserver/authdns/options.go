@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/clientnet"
+	"consul.internal/model/roster"
 	"consul.internal/view"
 )
 
@@ -32,12 +33,8 @@ type Options struct {
 	// Far reports whether the local datacenter's servers are too far away to answer within LocalTimeout. If so, LocalTimeout is
 	// ignored. Optional.
 	Far func() bool
-	// Datacenters lists all known datacenters, nearest first. If nil, only the local datacenter is
-	// known.
-	Datacenters func() []string
-	// Joining reports whether the Datacenters list may be incomplete, because the servers have not joined the WAN pool yet.
-	// Optional.
-	Joining func() bool
+	// Datacenters is nil if only the local datacenter is known.
+	Datacenters roster.Source
 	// Services lists the local datacenter's services and reports whether the list may be outdated.
 	// If nil, DNS-SD browsing is disabled.
 	Services func(context.Context) (names []string, stale bool, err error)

@@ -71,14 +71,14 @@ func (q *query) find() (*zoneMatch, error) {
 		}
 	}
 	zones := q.z.src.Zones(q.ctx)
-	if zones.Unknown() && (!inDomain || !q.z.isDatacenter(labels[len(labels)-1])) {
+	if zones.Unknown() && (!inDomain || !q.z.isDatacenter(q.ctx, labels[len(labels)-1])) {
 		return nil, &ZoneError{Err: view.ErrNotReady}
 	}
 	listed, _, ok := q.z.closest(zones, name)
 	if !ok && q.z.forPrograms {
 		q.preferRecursors()
 	}
-	if !ok || (inDomain && (len(listed.Name) < len(q.z.primary.name) || q.z.isDatacenter(labels[len(labels)-1]))) {
+	if !ok || (inDomain && (len(listed.Name) < len(q.z.primary.name) || q.z.isDatacenter(q.ctx, labels[len(labels)-1]))) {
 		return nil, nil
 	}
 	if q.qtype == dns.TypeDS && name == listed.Name {
@@ -126,9 +126,9 @@ func (q *query) leave(zones *dnszone.List, name string) {
 	}
 }
 
-func (z *Zone) isDatacenter(label string) bool {
+func (z *Zone) isDatacenter(ctx context.Context, label string) bool {
 	same := func(dc string) bool { return catalog.EqualFold(dc, label) }
-	return same(z.opt.Datacenter) || (z.opt.Datacenters != nil && slices.ContainsFunc(z.opt.Datacenters(), same))
+	return same(z.opt.Datacenter) || (z.opt.Datacenters != nil && slices.ContainsFunc(z.opt.Datacenters(ctx).Known, same))
 }
 
 func (q *query) findIn(listed dnszone.ListEntry, name string) (*zoneMatch, error) {

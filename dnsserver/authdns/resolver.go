@@ -17,7 +17,7 @@ func (q query) choose() steer.Choice {
 	opt := &q.z.opt
 	n := &resolve.Name{
 		Source: q.z.src.Service, Service: q.name.Label, Datacenter: q.name.Datacenter, Client: q.z.ClientAt(q.client), Now: time.Now(),
-		Datacenters: opt.Datacenters, Joining: opt.Joining, Policy: opt.Policy,
+		Datacenters: opt.Datacenters, Policy: opt.Policy,
 		Tagged: q.name.Tag != "" || q.name.Port != 0, OnlyPassing: opt.OnlyPassing, OneHop: true,
 		Narrow: func(dc string, all []*catalog.Instance) []*catalog.Instance { return q.in(dc).matching(all) },
 		Order:  func(dc string, healthy []*catalog.Instance) { q.in(dc).order(healthy) },

@@ -11,6 +11,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/roster"
 	"consul.internal/view"
 )
 
@@ -248,7 +249,7 @@ func (b broken) Service(ctx context.Context, dc, name string) (*view.Service, vi
 // goroutine, which recovers.
 func TestBugElsewhere(t *testing.T) {
 	opt := options()
-	opt.Datacenters = func() []string { return []string{"dc1", "dc2"} }
+	opt.Datacenters = roster.Of("dc1", "dc2")
 	z := authdns.New(opt, broken{resolverWorld(), "dc2"}, keepOrder)
 	for _, name := range []string{"fall.service.consul.", "fall.service.all.consul."} {
 		func() {

@@ -17,6 +17,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/clientnet"
+	"consul.internal/model/roster"
 )
 
 func inZone(name string, i *catalog.Instance) *catalog.Instance {
@@ -51,7 +52,7 @@ func steeredZone(p *catalog.Policy, drains map[string]catalog.Drain, change func
 	}
 	opt := options()
 	opt.Agent = authdns.Agent{Node: "a2", ID: "id", Locality: catalog.Locality{Zone: "a"}}
-	opt.Datacenters = func() []string { return []string{"dc1", "dc3", "dc2"} }
+	opt.Datacenters = roster.Of("dc1", "dc3", "dc2")
 	opt.Random = rand.New(rand.NewPCG(1, 2)).Uint64
 	if change != nil {
 		change(&opt)

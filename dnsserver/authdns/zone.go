@@ -13,6 +13,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/clientnet"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -97,12 +98,11 @@ func (z *Zone) With(src Source, shuffle Shuffle) *Zone {
 // Shuffle shuffles n elements with the function that z uses for its own records.
 func (z *Zone) Shuffle(n int, swap func(i, j int)) { z.shuffle(n, swap) }
 
-// WithDatacenters returns a copy of z with Options.Datacenters and Options.Joining replaced. If z has no Options.Datacenters, the
-// copy is unchanged.
-func (z *Zone) WithDatacenters(list func() []string, joining func() bool) *Zone {
+// WithDatacenters returns a copy of z with Options.Datacenters replaced. If z has none, the copy is unchanged.
+func (z *Zone) WithDatacenters(list roster.Source) *Zone {
 	other := *z
 	if z.opt.Datacenters != nil {
-		other.opt.Datacenters, other.opt.Joining = list, joining
+		other.opt.Datacenters = list
 	}
 	return &other
 }

@@ -246,16 +246,8 @@ func (b *Set) Feed(datacenter string) *view.Feed {
 	return nil
 }
 
-// AddNames appends the followed datacenters to names. They go last because they have no
-// coordinates to sort by.
-func (b *Set) AddNames(names []string) []string {
-	for _, dc := range slices.Sorted(maps.Keys(b.sources())) {
-		if !slices.Contains(names, dc) {
-			names = append(names, dc)
-		}
-	}
-	return names
-}
+// Names returns the followed datacenters, sorted.
+func (b *Set) Names() []string { return slices.Sorted(maps.Keys(b.sources())) }
 
 // Changed notifies all bridges that the local catalog has changed. It does not block.
 func (b *Set) Changed() {

@@ -7,17 +7,18 @@ import (
 	"fmt"
 )
 
-// Problems returns a problem for each duplicate cluster, which is a second cluster with the name of a known datacenter. After a
-// rebuild, it also returns one for each branch that has not returned.
+// Problems returns a problem for each duplicate cluster, which is a second cluster with the name of a known datacenter. It also
+// returns one for each missing site.
 func (p *Pools) Problems() (problems []condition.FederationProblem) {
 	if pool := p.wan.Load(); pool != nil {
 		problems = pool.Problems()
 	}
-	for _, branch := range p.awaitedBranches() {
-		problems = append(problems, condition.FederationProblem{Datacenter: branch,
-			Text: fmt.Sprintf("its names are stale or SERVFAIL, because this branch has not been seen since the rebuild of %s. "+
-				`Check that it runs. If its hub has a new address, run "consul join -wan ADDRESS" on its servers. `+
-				`If it is gone for good, run "consul revoke -site=%s"`, p.self.Datacenter, shell.Word(branch))})
+	for _, site := range p.Roster().Missing {
+		problems = append(problems, condition.FederationProblem{Datacenter: site,
+			Text: fmt.Sprintf("its names are stale or SERVFAIL, because this site is enrolled and none of its servers is in the WAN pool. "+
+				`Check that it runs. If it has left, or if the other servers have new addresses, run "consul join -wan ADDRESS" on its servers. `+
+				`If it is gone for good, run "consul revoke -site=%s". To drop only its names, run "consul federation forget %s"`,
+				shell.Word(site), shell.Args(site))})
 	}
 	return problems
 }

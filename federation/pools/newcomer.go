@@ -49,7 +49,7 @@ func (p *Pools) knowsWhatPeersKnow(ctx context.Context) bool {
 	if len(peers) == 0 {
 		return p.deps.ClusterID() != ""
 	}
-	lacks := func(dc string) bool { return !slices.Contains(p.serverDatacenters(), dc) }
+	lacks := func(dc string) bool { return !slices.Contains(p.Datacenters(), dc) }
 	var answered bool
 	for _, peer := range peers {
 		ctx, cancel := context.WithTimeout(ctx, datacentersTimeout)

@@ -1,7 +1,6 @@
 package pools
 
 import (
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,33 +36,9 @@ func TestWaitForPeersEnds(t *testing.T) {
 			joining bool
 		}{{learnLimit - time.Second, true}, {3 * time.Second, false}} {
 			time.Sleep(step.after)
-			if got := returned.Joining(); got != step.joining {
-				t.Errorf("after another %v, Joining() = %t with the datacenters %v, want %t", step.after, got, returned.Datacenters(), step.joining)
+			if got := returned.Roster().Partial; got != step.joining {
+				t.Errorf("after another %v, Partial = %t with the datacenters %v, want %t", step.after, got, returned.Datacenters(), step.joining)
 			}
 		}
 	})
-}
-
-// TestRebuiltSiteWaitsForBranches checks that a server denies no datacenter while an expected branch is missing. The server has no
-// snapshot to restore, as after a restart.
-func TestRebuiltSiteWaitsForBranches(t *testing.T) {
-	for name, c := range map[string]struct {
-		expected []string
-		waits    bool
-	}{
-		"a branch is missing":      {[]string{"dc2", "shop"}, true},
-		"all branches have dialed": {[]string{"dc2"}, false},
-		"no branch is expected":    {nil, false},
-	} {
-		d := deps(t)
-		d.ExpectedBranches = func() []string { return slices.Clone(c.expected) }
-		p := New(config("s1", nodeID(1), "10.0.0.1", true), d)
-		p.saved = []string{"dc2"}
-		if known, err := p.Known(t.Context(), "shop"); known || (err != nil) != c.waits {
-			t.Errorf("%s: Known(shop) = %t, %v; want false, and an error only while the server waits", name, known, err)
-		}
-		if got := p.Problems(); (len(got) == 1 && got[0].Datacenter == "shop") != c.waits {
-			t.Errorf("%s: Problems() = %v, want one problem for shop only while the server waits", name, got)
-		}
-	}
 }

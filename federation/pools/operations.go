@@ -7,6 +7,7 @@ import (
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
 	"consul.internal/lan"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 )
 
@@ -113,7 +114,7 @@ func (p *Pools) ForgetDatacenter(dc string) error {
 	if pool == nil {
 		return fault.Newf(fault.Unavailable, "this server is not in the WAN pool; set ports.serf_wan")
 	}
-	return pool.RemoveDatacenter(dc)
+	return pool.RemoveDatacenter(dc, p.Roster().Decide(dc) == roster.Missing)
 }
 
 // ReadmitDatacenter lets the servers of a forgotten datacenter join again.

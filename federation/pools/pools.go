@@ -53,8 +53,8 @@ type Deps struct {
 	Leads func() bool
 	// Cluster returns the current values of Cluster and Origin for this server's gossip.Identity.
 	Cluster func() (id, origin string)
-	// Followed appends the followed Consul datacenters to a list.
-	Followed func([]string) []string
+	// Followed returns the followed Consul datacenters.
+	Followed func() []string
 	// Unsynced reports whether this agent has check results that are not in the catalog yet.
 	Unsynced func() bool
 	// Sync makes this agent compare its entries with the catalog; see gossip.Deps.
@@ -67,8 +67,8 @@ type Deps struct {
 	Revoked func(datacenter, server string) bool
 	Trusts  func(server string) bool
 	Beacon  func(payload []byte)
-	// ExpectedBranches calls the method of trust.Ledger with that name. It is nil on an agent that is not enrolled.
-	ExpectedBranches func() []string
+	// Sites returns the names of the enrolled sites that are not revoked. It is nil on an agent that is not enrolled.
+	Sites func() []string
 
 	ServersSet func()      // called after the router has received a new server list
 	NewServer  func()      // called when a new server is found

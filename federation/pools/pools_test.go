@@ -12,14 +12,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/federation"
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
 	"consul.internal/lan"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"
 	"consul.internal/wan"
-	"go.uber.org/zap"
 )
 
 // fakeRouter is a Router that answers with a list of datacenters and counts the calls.
@@ -74,7 +76,7 @@ func deps(t *testing.T) Deps {
 	return Deps{
 		Leads:       func() bool { return true },
 		Cluster:     func() (id, origin string) { return "", "" },
-		Followed:    func(names []string) []string { return names },
+		Followed:    func() []string { return nil },
 		Unsynced:    func() bool { return false },
 		FlushDNS:    func(string) int { return 0 },
 		AddressLost: func() bool { return false },
@@ -200,11 +202,11 @@ func TestKnownDatacenters(t *testing.T) {
 			t.Errorf("datacenters without servers: %s", got)
 		}
 		known := func(dc string) bool {
-			ok, err := p.Known(t.Context(), dc)
+			verdict, err := p.Decide(t.Context(), dc)
 			if err != nil {
 				t.Error(err)
 			}
-			return ok
+			return verdict == roster.Exists
 		}
 		for range 5 {
 			if !known("dc2") || known("dc3") {
@@ -233,7 +235,7 @@ func TestKnownDatacenters(t *testing.T) {
 		}
 		servers.err = fault.Newf(fault.NoLeader, "No cluster leader")
 		time.Sleep(datacentersFresh)
-		if _, err := p.Known(t.Context(), "dc2"); fault.Of(err) != fault.NoLeader {
+		if _, err := p.Decide(t.Context(), "dc2"); fault.Of(err) != fault.NoLeader {
 			t.Errorf("without an answer: %v", err)
 		}
 	})

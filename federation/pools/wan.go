@@ -50,7 +50,7 @@ func (p *Pools) runWAN(ctx context.Context, pool *wan.Pool) {
 	tick := time.NewTicker(distanceTick)
 	defer tick.Stop()
 	for {
-		p.views.SetDatacenters(p.serverDatacenters())
+		p.views.SetDatacenters(p.Datacenters())
 		var again <-chan time.Time
 		if slices.ContainsFunc(pool.Members(), func(m gossip.AgentMember) bool { return m.Status == gossip.StatusLeaving }) {
 			again = time.After(leavingTick)

@@ -17,6 +17,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/roster"
 	"consul.internal/test/harness"
 	"consul.internal/view"
 )
@@ -138,7 +139,7 @@ func (w *world) check() (kinds []string) {
 	cfg := dnsserver.DefaultConfig()
 	cfg.Addrs = []string{"127.0.0.1:0"} // never opened
 	s, err := dnsserver.New(cfg, dnsserver.Deps{
-		Source: w.lab, Logger: zap.NewNop(), Agent: agent, Datacenters: datacenters, Joining: func() bool { return false },
+		Source: w.lab, Logger: zap.NewNop(), Agent: agent, Datacenters: roster.Of(datacenters()...),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -156,7 +157,7 @@ func (w *world) check() (kinds []string) {
 		}
 		return e, shares
 	}
-	z := authdns.New(authdns.Options{Settings: cfg.Settings, Agent: agent, Datacenters: datacenters, Random: w.rand.Uint64}, w.lab, rand.Shuffle)
+	z := authdns.New(authdns.Options{Settings: cfg.Settings, Agent: agent, Datacenters: roster.Of(datacenters()...), Random: w.rand.Uint64}, w.lab, rand.Shuffle)
 	srv := z.Answer(t.Context(), z.Parse(name), dns.TypeSRV)
 	e, explained := explain("SRV")
 	survey := w.h.Survey(t.Context(), SurveyRequest{Service: "web", Datacenter: "dc1"})

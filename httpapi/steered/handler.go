@@ -12,6 +12,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view"
@@ -34,12 +35,10 @@ type DNS interface {
 }
 
 type Deps struct {
-	Views Views
-	Agent steer.Client // where this agent runs
-	DNS   DNS          // nil if ports.dns turns DNS off
-	// Datacenters and Joining are passed to the fields of the same names in resolve.Name.
-	Datacenters func() []string
-	Joining     func() bool
+	Views       Views
+	Agent       steer.Client // where this agent runs
+	DNS         DNS          // nil if ports.dns turns DNS off
+	Datacenters roster.Source
 	// Rights returns what a token may do in a datacenter. It is nil unless acl.enabled is set.
 	Rights   func(ctx context.Context, datacenter, secret string) (*acl.Principal, error)
 	DNSToken func() string

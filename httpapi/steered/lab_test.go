@@ -19,6 +19,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view"
@@ -49,7 +50,7 @@ func newLab(t *testing.T) *lab {
 	l.Local = view.NewLocal("dc1", l.dirs["dc1"])
 	agent := steer.Client{Datacenter: "dc1", Node: "n1", Locality: catalog.Locality{Region: "eu", Zone: "a"}}
 	l.h = New(Deps{
-		Views: l, Agent: agent, Datacenters: datacenters, Joining: func() bool { return false },
+		Views: l, Agent: agent, Datacenters: roster.Of(datacenters()...),
 		DNSToken: func() string { return "dns" },
 	})
 	return l

@@ -14,6 +14,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/view"
 	"consul.internal/view/resolve"
@@ -38,8 +39,7 @@ type result struct {
 
 	// The inputs of the result, which Handler.holds checks for changes.
 	lookups     []lookup
-	datacenters []string // nil if the computation did not use the list of datacenters
-	joining     bool
+	datacenters *roster.List // nil if the computation did not use the list of datacenters
 	until       time.Time
 }
 
@@ -48,7 +48,7 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 	res := new(result)
 	var mu sync.Mutex // lookups are concurrent
 	n := &resolve.Name{
-		Service: q.Service, Datacenter: q.Datacenter, Client: q.Client, Now: time.Now(), Joining: h.deps.Joining,
+		Service: q.Service, Datacenter: q.Datacenter, Client: q.Client, Now: time.Now(),
 		Tagged: q.narrows(), OnlyPassing: q.Passing || q.OnlyPassing, OneHop: !q.Connect,
 	}
 	n.Source = func(ctx context.Context, datacenter, service string) (*view.Service, view.State, error) {
@@ -62,9 +62,9 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 		}
 		return svc, l.state, l.err
 	}
-	n.Datacenters = func() []string {
-		res.datacenters, res.joining = edge.List(h.deps.Datacenters()), h.deps.Joining()
-		return res.datacenters
+	n.Datacenters = func(ctx context.Context) roster.List {
+		res.datacenters = new(h.deps.Datacenters(ctx))
+		return *res.datacenters
 	}
 	if q.narrows() {
 		n.Narrow = func(_ string, all []*catalog.Instance) []*catalog.Instance {
@@ -123,7 +123,7 @@ func (h *Handler) holds(ctx context.Context, q *question, res *result) bool {
 	switch {
 	case res.err != nil, !res.until.IsZero() && !time.Now().Before(res.until):
 		return false
-	case res.datacenters != nil && (!slices.Equal(res.datacenters, h.deps.Datacenters()) || res.joining != h.deps.Joining()):
+	case res.datacenters != nil && !res.datacenters.Equal(h.deps.Datacenters(ctx)):
 		return false
 	}
 	return !slices.ContainsFunc(res.lookups, func(old lookup) bool {

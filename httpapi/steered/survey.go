@@ -50,7 +50,7 @@ func (h *Handler) Survey(ctx context.Context, in SurveyRequest) *Survey {
 		q.Client.Locality = *in.From
 	}
 	n := &resolve.Name{
-		Service: q.Service, Client: q.Client, Now: time.Now(), Datacenters: h.deps.Datacenters, Joining: h.deps.Joining,
+		Service: q.Service, Client: q.Client, Now: time.Now(), Datacenters: h.deps.Datacenters,
 		Datacenter: catalog.Fold(in.Spelled), Policy: in.Policy,
 		OnlyPassing: !in.Connect && h.deps.DNS != nil && h.deps.DNS.OnlyPassing(), OneHop: !in.Connect,
 	}

@@ -26,6 +26,7 @@ import (
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/caller"
 	"consul.internal/model/catalog"
+	"consul.internal/model/roster"
 	"consul.internal/steer"
 )
 
@@ -54,8 +55,7 @@ type Deps struct {
 	Log     *zap.Logger
 	Metrics *metrics.Registry // optional
 
-	Datacenters func() []string // lists the known datacenters, nearest first; nil in "consul connect proxy"
-	Joining     func() bool     // reports whether Datacenters may be incomplete; nil in "consul connect proxy"
+	Datacenters roster.Source // nil in "consul connect proxy"
 	// Shares returns the traffic shares that the agent computed for a service, or nil. Only "consul connect proxy" sets Shares,
 	// because its Source provides no traffic policies or drains. datacenter is empty unless the upstream names one explicitly.
 	Shares func(ctx context.Context, datacenter, service string) []steer.Share

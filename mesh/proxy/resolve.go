@@ -57,7 +57,7 @@ func (p *Proxy) routeOf(ctx context.Context, s *sidecar, to target) *resolve.Rou
 			return p.deps.Source.Endpoints(ctx, p.datacenter(datacenter), service)
 		},
 		Service: to.name, Datacenter: p.spelled(to), Client: p.clientOf(s), Now: time.Now(),
-		Datacenters: p.deps.Datacenters, Joining: p.deps.Joining,
+		Datacenters: p.deps.Datacenters,
 	}
 	return name.Route(ctx, ctx)
 }

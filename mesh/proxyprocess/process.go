@@ -21,6 +21,7 @@ import (
 	"consul.internal/internal/version"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/intention"
+	"consul.internal/model/roster"
 	"consul.internal/rpc/codec"
 	"consul.internal/view"
 )
@@ -161,8 +162,10 @@ func (p *Process) newProxy(cfg proxy.Config) *proxy.Proxy {
 	}}
 	return proxy.New(cfg, proxy.Deps{
 		Source: src, Owner: src.Owner, Log: p.deps.Log, Metrics: p.metrics,
-		Datacenters: func() []string { return p.settings.Load().Datacenters },
-		Joining:     func() bool { return p.settings.Load().Joining },
+		Datacenters: func(context.Context) roster.List {
+			s := p.settings.Load()
+			return roster.List{Known: s.Datacenters, Partial: s.Joining}
+		},
 	})
 }
 

@@ -55,7 +55,7 @@ type Settings struct {
 	Config   proxy.Config
 	LogLevel int8
 	Default  intention.Default
-	// Datacenters and Joining supply the proxy.Deps fields with the same names. Known supplies proxy.AgentSource.Datacenters.
+	// Datacenters and Joining are All and Partial of the agent's roster.List. Known supplies proxy.AgentSource.Datacenters.
 	Datacenters, Known []string
 	Joining            bool
 

@@ -54,24 +54,6 @@ func (r Rebuild) replaces(old Rebuild) bool {
 	return cmp.Or(cmp.Compare(r.Epoch, old.Epoch), cmp.Compare(r.State, old.State)) > 0
 }
 
-// branchesReturn is how long a rebuilt site expects the branches of its ledger. If a hub has a new address, an operator must give that
-// address to each branch.
-const branchesReturn = time.Hour
-
-// ExpectedBranches returns the sorted names of the branches that are not revoked, if the ledger's own site was rebuilt recently.
-// A rebuilt site has lost its list of datacenters, and learns of a branch again only when that branch has dialed its hub.
-func (l *Ledger) ExpectedBranches(now time.Time) (names []string) {
-	if now.Sub(time.UnixMilli(int64(l.Rebuild.Epoch))).Abs() > branchesReturn {
-		return nil
-	}
-	for _, site := range l.Sites() {
-		if site.Branch {
-			names = append(names, site.Datacenter)
-		}
-	}
-	return names
-}
-
 // EpochOf returns the latest epoch among the servers of a site.
 func (l *Ledger) EpochOf(site Site) (latest Epoch) {
 	for _, m := range l.Servers {

@@ -2,7 +2,6 @@ package trust
 
 import (
 	"net/netip"
-	"slices"
 	"testing"
 	"time"
 )
@@ -97,28 +96,6 @@ func TestTokenGenerations(t *testing.T) {
 	} {
 		if got := IsMachineToken(c.accessor, c.secret); got != c.want {
 			t.Errorf("IsMachineToken(%q, %q) = %t, want %t", c.accessor, c.secret, got, c.want)
-		}
-	}
-}
-
-// TestExpectedBranches checks that only a recent rebuild expects branches, and never a revoked one or another datacenter.
-func TestExpectedBranches(t *testing.T) {
-	rebuilt := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
-	l := Of(
-		&Machine{Name: "a", Server: true, Site: Site{ID: "1", Datacenter: "hub"}},
-		&Machine{Name: "b", Server: true, Site: Site{ID: "2", Datacenter: "shop", Branch: true}},
-		&Machine{Name: "c", Server: true, Site: Site{ID: "3", Datacenter: "closed", Branch: true}},
-	)
-	l.RevokedSites = map[string]time.Time{"3": rebuilt}
-	if got := l.ExpectedBranches(rebuilt); got != nil {
-		t.Errorf("without a rebuild, ExpectedBranches() = %v, want none", got)
-	}
-	l.Rebuild.Epoch = Epoch(rebuilt.UnixMilli())
-	for after, want := range map[time.Duration][]string{
-		-24 * time.Hour: nil, -time.Minute: {"shop"}, 0: {"shop"}, time.Hour: {"shop"}, time.Hour + time.Second: nil,
-	} {
-		if got := l.ExpectedBranches(rebuilt.Add(after)); !slices.Equal(got, want) {
-			t.Errorf("%v after the rebuild, ExpectedBranches() = %v, want %v", after, got, want)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func New(b *backend.Backend, v *authz.Filter, st *state.State) *Resolver {
 	for _, z := range zones {
 		r.zones[z.Name] = z
 	}
-	opt := authdns.Options{Datacenters: b.Datacenters, Joining: b.Joining}
+	opt := authdns.Options{Datacenters: b.Roster}
 	opt.Domain, opt.AltDomain, opt.Datacenter = r.domain, b.Config.AltDomain, b.Config.Datacenter
 	r.chooser = authdns.NewChooser(opt, func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 		return r.service(ctx, dc, service, false)
@@ -134,7 +134,7 @@ func (r *Resolver) execute(ctx context.Context, n authdns.Name) answer {
 	home := in(ctx, own)
 	var further []steer.Lookup
 	if len(home.Instances) == 0 {
-		for _, dc := range q.Service.Failover.Plan(own, r.b.Datacenters(), lost) {
+		for _, dc := range q.Service.Failover.Plan(own, r.b.Roster(ctx).All(), lost) {
 			further = append(further, func(ctx context.Context) steer.Target { return in(ctx, dc) })
 		}
 	}

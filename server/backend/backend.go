@@ -7,14 +7,16 @@ import (
 	"context"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/acl"
 	"consul.internal/model/capability"
 	"consul.internal/model/kv"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/store"
 	"consul.internal/view"
-	"go.uber.org/zap"
 )
 
 // Backend performs the operations that Handle has registered.
@@ -39,7 +41,7 @@ type Deps struct {
 	Datacenters   func() []string
 	RemoteServers func() []RemoteServer
 	Outdated      func(level capability.Level) (agents, datacenters []string)
-	Joining       func() bool
+	Roster        roster.Source
 }
 
 // Guard stops this datacenter from acting as the primary when it may have been replaced or holds the wrong data. Package

@@ -198,7 +198,7 @@ func (s *Ops) strandsMesh(ctx context.Context, d *catalog.Drain, service string)
 func (s *Ops) choose(ctx context.Context, service string, d *catalog.Drain, now time.Time, mesh bool) steer.Choice {
 	name := resolve.Name{
 		Service: service, Client: steer.Client{Datacenter: s.Config.Datacenter}, Now: now,
-		Datacenters: s.Datacenters, Joining: s.Joining,
+		Datacenters: s.Roster,
 		Source: func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 			if dc == "" || catalog.EqualFold(dc, s.Config.Datacenter) {
 				return s.drained(d, service, mesh), view.State{}, nil

@@ -39,7 +39,8 @@ func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecute
 	if in.NoFailover {
 		return nil
 	}
-	plan := q.Service.Failover.Plan(s.Config.Datacenter, s.Datacenters(), func(dc string) bool {
+	datacenters := s.Roster(ctx)
+	plan := q.Service.Failover.Plan(s.Config.Datacenter, datacenters.All(), func(dc string) bool {
 		st, _ := s.Names.State(ctx, dc) // st.Lost is valid even after an error
 		return st.Lost
 	})
@@ -51,7 +52,7 @@ func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecute
 			return t
 		}
 	}
-	if s.Joining() {
+	if datacenters.Partial {
 		lookups = append(lookups, view.Unlisted)
 	}
 	limit := failoverTimeout

@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/query"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/test/servertest"
@@ -23,7 +24,7 @@ type datacenterPool struct {
 	datacenters []string
 }
 
-func (a datacenterPool) Datacenters() []string { return a.datacenters }
+func (a datacenterPool) Roster() roster.List { return roster.List{Known: a.datacenters} }
 
 func TestFailover(t *testing.T) {
 	passing := []*catalog.Instance{remoteInstance("far", catalog.Passing)}

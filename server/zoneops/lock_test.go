@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
@@ -55,12 +56,12 @@ type pausingPool struct {
 	resume chan struct{}
 }
 
-func (p *pausingPool) Datacenters() []string {
+func (p *pausingPool) Roster() roster.List {
 	if p.armed {
 		p.armed = false
 		<-p.resume
 	}
-	return nil
+	return roster.List{}
 }
 
 func TestOneZoneDoesNotHoldUpAnother(t *testing.T) {

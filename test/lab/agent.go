@@ -47,4 +47,6 @@ func (a *Agent) Identity() *trust.Identity {
 }
 
 // Datacenters lists the datacenters as the DNS server gets them.
-func (a *Agent) Datacenters() []string { return a.Pools.CurrentDatacenters(a.HasLeader)() }
+func (a *Agent) Datacenters() []string {
+	return a.Pools.CurrentRoster(a.HasLeader)(context.Background()).Known
+}

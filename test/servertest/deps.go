@@ -7,18 +7,20 @@ import (
 	"reflect"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/internal/fault"
 	"consul.internal/model/backup"
 	"consul.internal/model/capability"
 	"consul.internal/model/condition"
 	"consul.internal/model/kv"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/view"
-	"go.uber.org/zap"
 )
 
 // Deps returns the dependencies of a server that knows no other agent. A test that uses the gossip pools sets Pools.
@@ -30,7 +32,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		RefusedAgents: none[[]string], Twins: none[[]rpc.Twins], DeadRecursors: func(context.Context) []string { return nil },
 		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
 		BackupBefore:  func(context.Context, uint64) *backup.Archive { return nil },
-		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], Joining: none[bool], DNSToken: none[string],
+		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], DNSToken: none[string],
 		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],
 		Links: none[[]condition.Link], Problems: none[[]condition.FederationProblem],
 
@@ -54,7 +56,7 @@ func none[T any]() (zero T) { return zero }
 // alone reaches no other datacenter, and renews every session.
 type alone struct{}
 
-func (alone) Datacenters() []string                { return nil }
+func (alone) Roster() roster.List                  { return roster.List{} }
 func (alone) ForgetDatacenter(string) error        { return fault.NotFound }
 func (alone) AcceptCluster(string) (string, error) { return "", nil }
 func (alone) Successor(string) rpc.Caller          { return nil }

@@ -6,13 +6,14 @@ import (
 	"sync/atomic"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 )
 
 // NoDatacenters is a pool that has only dc1.
 type NoDatacenters struct{}
 
-func (NoDatacenters) Datacenters() []string         { return []string{"dc1"} }
+func (NoDatacenters) Roster() roster.List           { return roster.List{Known: []string{"dc1"}} }
 func (NoDatacenters) ForgetDatacenter(string) error { return nil }
 
 // CutCaller is a connection that can be cut. Replies are then lost.
@@ -32,7 +33,9 @@ func (c *CutCaller) Call(ctx context.Context, method string, in, out any) error 
 // ThreeDatacenters is a pool with dc1, dc2 and dc3.
 type ThreeDatacenters struct{ NoDatacenters }
 
-func (ThreeDatacenters) Datacenters() []string { return []string{"dc1", "dc2", "dc3"} }
+func (ThreeDatacenters) Roster() roster.List {
+	return roster.List{Known: []string{"dc1", "dc2", "dc3"}}
+}
 
 // ZoneLink leads to a datacenter that can be replaced, and notes what it says about zones.
 type ZoneLink struct {

@@ -3,6 +3,7 @@ package datacenters
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -54,8 +56,8 @@ type Deps struct {
 	Budget *view.Budget
 	Full   *view.FullBudget // for full copies of the remote datacenters; nil on a client agent, and if full_copy.memory_mb is 0
 	Saved  view.Storage     // nil without data_dir, and on a server with -dev
-	// Known reports whether a datacenter exists. It may block on a server until ctx is done.
-	Known func(ctx context.Context, datacenter string) (bool, error)
+	// Decide says whether a datacenter exists. It may block on a server until ctx is done.
+	Decide func(ctx context.Context, datacenter string) (roster.Verdict, error)
 	// Services is a blocking query for a datacenter's service names; it waits for the list to change
 	// past the given index. It serves the prefix patterns in Config.Prefetch.
 	Services func(ctx context.Context, datacenter, token string, after uint64) (names []string, index uint64, err error)
@@ -107,7 +109,7 @@ type remoteView struct {
 // New returns a Views that initially has no mirrors of remote datacenters.
 func New(cfg Config, deps Deps) (*Views, error) {
 	if cfg.Datacenter == "" || cfg.Mirror == nil || deps.Own == nil || deps.Source == nil ||
-		deps.Budget == nil || deps.Known == nil || deps.Logger == nil {
+		deps.Budget == nil || deps.Decide == nil || deps.Logger == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: views of other datacenters need a datacenter, limits, a source, a budget and a logger")
 	}
 	w := &Views{cfg: cfg, deps: deps, listed: map[string]bool{}, removed: map[string]time.Time{}}
@@ -321,13 +323,17 @@ func (w *Views) remote(ctx context.Context, dc string) (*remoteView, error) {
 	if r := (*w.mirrors.Load())[dc]; r != nil {
 		return r, nil
 	}
-	known, err := w.deps.Known(ctx, dc)
+	verdict, err := w.deps.Decide(ctx, dc)
 	switch {
-	case err != nil && view.IsNoWait(ctx) && !errors.Is(err, view.ErrJoining):
+	case err != nil && view.IsNoWait(ctx):
 		return nil, view.ErrWouldWait
 	case err != nil:
 		return nil, fault.With(fault.Unavailable, err)
-	case !known:
+	case verdict == roster.Unknown:
+		return nil, view.ErrJoining
+	case verdict == roster.Missing:
+		return nil, fmt.Errorf("datacenter %s: %w", dc, errMissing)
+	case verdict == roster.Absent:
 		return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", dc)
 	}
 	if err := w.add(dc); err != nil {
@@ -338,6 +344,14 @@ func (w *Views) remote(ctx context.Context, dc string) (*remoteView, error) {
 		return nil, fault.Newf(fault.NotFound, "datacenter %q no longer exists: \"consul catalog datacenters\" lists the known ones", dc)
 	}
 	return r, nil
+}
+
+var errMissing = fault.Newf(fault.Unavailable, `the site is enrolled, but none of its servers is in the WAN pool: see "consul status"`)
+
+// withoutMirror returns the state of a datacenter for which remote has failed. A missing site is lost, like one whose servers are down.
+func withoutMirror(err error) view.State {
+	missing := errors.Is(err, errMissing)
+	return view.State{Stale: missing, Lost: missing}
 }
 
 // checkAge returns an error for an answer that is older than SetMaxStale permits.
@@ -410,7 +424,7 @@ func followedState(st view.State, stale bool) view.State {
 func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mirror) (*T, view.State, error)) (*T, view.State, error) {
 	r, err := w.remote(ctx, dc)
 	if err != nil {
-		return nil, view.State{}, err
+		return nil, withoutMirror(err), err
 	}
 	v, st, err := look(r.mirror)
 	if err == nil {
@@ -451,7 +465,7 @@ func (w *Views) State(ctx context.Context, dc string) (view.State, error) {
 	}
 	r, err := w.remote(ctx, dc)
 	if err != nil {
-		return view.State{}, err
+		return withoutMirror(err), err
 	}
 	return r.mirror.State(ctx, "")
 }

@@ -16,6 +16,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/roster"
 	"consul.internal/view"
 	"consul.internal/view/datacenters"
 )
@@ -100,7 +101,7 @@ func newViews(t *testing.T, r *remote) *datacenters.Views {
 		Datacenter: "dc1", Mirror: view.RemoteMirrorConfig, Eager: true,
 	}, datacenters.Deps{
 		Own: view.NewLocal("dc1", view.NewDirectory()), Source: r, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zaptest.NewLogger(t),
-		Known: func(_ context.Context, dc string) (bool, error) { return dc == "dc2", nil }, Refused: keepRefusal,
+		Decide: onlyDC2, Refused: keepRefusal,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -213,7 +214,7 @@ func TestPrefetchAndToken(t *testing.T) {
 			},
 		}, datacenters.Deps{
 			Own: view.NewLocal("dc1", view.NewDirectory()), Source: r, Budget: view.NewBudget(view.DefaultBudgetConfig()), Logger: zaptest.NewLogger(t),
-			Known: func(_ context.Context, dc string) (bool, error) { return dc == "dc2", nil }, Refused: keepRefusal,
+			Decide: onlyDC2, Refused: keepRefusal,
 			Services: func(ctx context.Context, _, _ string, after uint64) ([]string, uint64, error) {
 				lists.Add(1)
 				if after > 0 {
@@ -277,3 +278,7 @@ func TestPrefetchAndToken(t *testing.T) {
 
 // keepRefusal is a MirrorDeps.Refused that reports the error unchanged.
 func keepRefusal(_ string, err error) error { return err }
+
+func onlyDC2(_ context.Context, dc string) (roster.Verdict, error) {
+	return roster.List{Known: []string{"dc2"}}.Decide(dc), nil
+}

@@ -51,7 +51,7 @@ type preload struct {
 	at    time.Time
 }
 
-// NewPreloader returns a Preloader. agent is the template for lookups, and supplies Client, Datacenters and Joining.
+// NewPreloader returns a Preloader. agent is the template for lookups, and supplies Client and Datacenters.
 func NewPreloader(views Views, agent Name) *Preloader {
 	return &Preloader{
 		views: views, name: agent, wake: make(chan struct{}, preloaders),

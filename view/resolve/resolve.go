@@ -5,12 +5,14 @@ package resolve
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"consul.internal/internal/future"
 	"consul.internal/model/catalog"
+	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -30,10 +32,7 @@ type Name struct {
 	// unused Name may be copied.
 	left int32
 
-	// Datacenters lists all known datacenters, nearest first. Optional.
-	Datacenters func() []string
-	// Joining reports whether the list from Datacenters may still be incomplete. Optional.
-	Joining func() bool
+	Datacenters roster.Source // optional
 	// Narrow filters a datacenter's instances down to those that match the query. It must not modify its argument. Optional.
 	Narrow func(datacenter string, all []*catalog.Instance) []*catalog.Instance
 	// Order sorts or shuffles the healthy instances of a datacenter. Optional.
@@ -99,14 +98,14 @@ func (n *Name) Route(near, far context.Context) *Route {
 	switch {
 	case n.hasSplit(&home):
 		parts = n.split(far, part{1, home}, nil)
-		r.unsplit = func() steer.Leg { return n.leg(part{1, home}, home) }
+		r.unsplit = func() steer.Leg { return n.leg(far, part{1, home}, home) }
 	case home.splitter != nil:
 		parts, r.Policy.Fixed = n.bySplitter(far, part{1, home}, nil), true
 	default:
-		r.Legs = []steer.Leg{n.leg(part{1, home}, home)}
+		r.Legs = []steer.Leg{n.leg(far, part{1, home}, home)}
 	}
 	for _, p := range parts {
-		r.Legs = append(r.Legs, n.leg(p, home))
+		r.Legs = append(r.Legs, n.leg(far, p, home))
 	}
 	return r
 }
@@ -114,7 +113,7 @@ func (n *Name) Route(near, far context.Context) *Route {
 // leg turns p, one part of a split, into a steer.Leg by adding its failover targets. home is the queried service. Failover
 // datacenters in home's own policy take precedence. If there are none, and p is a different service with its own policy, p's policy
 // applies.
-func (n *Name) leg(p part, home lookupResult) steer.Leg {
+func (n *Name) leg(ctx context.Context, p part, home lookupResult) steer.Leg {
 	if n.spells(p.Datacenter) {
 		p.Lost = false // a query that names its datacenter still gets the last known answer
 	}
@@ -123,7 +122,7 @@ func (n *Name) leg(p part, home lookupResult) steer.Leg {
 		policy = own
 	}
 	p.Target = p.limited(&home)
-	return steer.Leg{Weight: p.weight, First: p.Target, Further: n.failover(p.lookupResult, policy)}
+	return steer.Leg{Weight: p.weight, First: p.Target, Further: n.failover(ctx, p.lookupResult, policy)}
 }
 
 // Everywhere returns a Route that tries the local datacenter first and then all other datacenters, nearest first. If all is set,
@@ -131,7 +130,7 @@ func (n *Name) leg(p part, home lookupResult) steer.Leg {
 func (n *Name) Everywhere(near, far context.Context, all bool) *Route {
 	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Client.Datacenter}, nil)
 	from := lookupResult{Target: steer.Target{Service: home.Service}, at: catalog.Target{Service: n.Service}}
-	others := n.inDatacenters(from, []string{catalog.Nearest}, len(n.datacenters()))
+	others := n.inDatacenters(far, from, []string{catalog.Nearest}, math.MaxInt)
 	return &Route{
 		Policy: steer.Policy{Client: n.Client, Now: n.Now, All: all, Adopt: true},
 		Legs:   []steer.Leg{{Weight: 1, First: home.Target, Further: others}},
@@ -175,24 +174,28 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 
 // failover returns the failover targets for one leg of a name. Targets in the leg's service resolver take precedence over those in
 // the traffic policy p.
-func (n *Name) failover(from lookupResult, p *catalog.Policy) []steer.Lookup {
+func (n *Name) failover(ctx context.Context, from lookupResult, p *catalog.Policy) []steer.Lookup {
 	if targets := from.rules.FailoverOf(from.at); len(targets) > 0 {
 		return n.lookups(targets, from)
 	}
 	if p == nil || n.Datacenter != "" || (p.DefaultFailover && n.Tagged) {
 		return nil
 	}
-	return n.inDatacenters(from, p.Failover, maxFailovers)
+	return n.inDatacenters(ctx, from, p.Failover, maxFailovers)
 }
 
 // inDatacenters returns a lookup of from's service in each of the named datacenters, up to limit. It skips from's own datacenter.
-func (n *Name) inDatacenters(from lookupResult, names []string, limit int) []steer.Lookup {
+func (n *Name) inDatacenters(ctx context.Context, from lookupResult, names []string, limit int) []steer.Lookup {
+	var datacenters roster.List
+	if n.Datacenters != nil && slices.Contains(names, catalog.Nearest) {
+		datacenters = n.Datacenters(ctx)
+	}
 	var targets []catalog.Target
 	seen := map[string]bool{n.datacenter(from.at.Datacenter): true}
 	for _, name := range names {
 		list := []string{name}
 		if name == catalog.Nearest {
-			list = n.datacenters()
+			list = datacenters.All()
 		}
 		for _, dc := range list {
 			if dc = catalog.Fold(dc); !seen[dc] && len(targets) < limit {
@@ -202,7 +205,7 @@ func (n *Name) inDatacenters(from lookupResult, names []string, limit int) []ste
 		}
 	}
 	out := n.lookups(targets, from)
-	if n.Joining != nil && slices.Contains(names, catalog.Nearest) && n.Joining() {
+	if datacenters.Partial {
 		out = append(out, view.Unlisted)
 	}
 	return out
@@ -214,13 +217,6 @@ func (n *Name) lookups(targets []catalog.Target, from lookupResult) []steer.Look
 		out[i] = func(ctx context.Context) steer.Target { return n.lookUp(ctx, ctx, t, from.rules).limited(&from) }
 	}
 	return out
-}
-
-func (n *Name) datacenters() []string {
-	if n.Datacenters == nil {
-		return nil
-	}
-	return n.Datacenters()
 }
 
 // datacenter returns the case-folded name of a datacenter; "" means the local datacenter.

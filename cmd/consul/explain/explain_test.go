@@ -25,6 +25,7 @@ import (
 	"consul.internal/model/clientnet"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
@@ -99,7 +100,7 @@ func agent(t *testing.T, guard edge.Guard) (addr string) {
 	cfg.Addrs, cfg.ClientLocalities = []string{"127.0.0.1:0"}, map[string]clientnet.Network{"192.0.2.0/24": {Zone: "b"}}
 	s, err := dnsserver.New(cfg, dnsserver.Deps{
 		Source: src, Logger: zap.NewNop(), Dial: dialAD(t), Agent: authdns.Agent{Node: "n1", Locality: catalog.Locality{Zone: "a"}},
-		Datacenters: func() []string { return []string{"dc1", "dc2"} }, Joining: func() bool { return false },
+		Datacenters: roster.Of("dc1", "dc2"),
 	})
 	if err != nil {
 		t.Fatal(err)

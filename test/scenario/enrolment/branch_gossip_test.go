@@ -124,7 +124,7 @@ func TestBranchGossipAfterRemoval(t *testing.T) {
 			harness.Must(f.T, f.Stop(f.Nodes[key]))
 		}
 		f.Eventually(2*time.Minute, "the hub misses the others", failed...)
-		harness.Must(f.T, f.Nodes["fra1"].Pools.WAN().RemoveDatacenter("ams"))
+		harness.Must(f.T, f.Nodes["fra1"].Pools.WAN().RemoveDatacenter("ams", false))
 		time.Sleep(time.Minute) // the outage outlasts the broadcasts of the removal
 		harness.Must(f.T, f.Start(f.Nodes["shop1"]))
 		time.Sleep(5 * time.Second) // the gap between the two returns

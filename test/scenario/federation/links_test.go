@@ -256,7 +256,7 @@ func TestForgottenSiteDialsAgain(t *testing.T) {
 		hub := s.Nodes["1s1"].Pools.WAN()
 		s.Sever("1", "2")
 		time.Sleep(3 * time.Minute) // gossip gives up on the site
-		if err := hub.RemoveDatacenter("dc2"); err != nil {
+		if err := hub.RemoveDatacenter("dc2", false); err != nil {
 			s.T.Fatal(err)
 		}
 		s.Mend("1", "2")

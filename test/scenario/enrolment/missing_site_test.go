@@ -1,0 +1,69 @@
+package enrolment_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"consul.internal/httpapi/situation"
+	"consul.internal/model/trust"
+	"consul.internal/test/lab"
+)
+
+// rcodeAt returns a Look at the response code that agents give for the service web of a datacenter.
+func rcodeAt(f *lab.Fleet, agents, datacenter string, want int) lab.Look {
+	return func() error {
+		for key := range strings.FieldsSeq(agents) {
+			if reply := f.Nodes[key].Dig("web.service."+datacenter+".consul.", dns.TypeA); reply.Rcode != want {
+				return fmt.Errorf("%s answers %s for %s, want %s", key, dns.RcodeToString[reply.Rcode], datacenter, dns.RcodeToString[want])
+			}
+		}
+		return nil
+	}
+}
+
+func TestSiteThatLeftIsNotDenied(t *testing.T) {
+	for name, end := range map[string][2]string{
+		"forgotten": {"PUT /v1/operator/federation/forget/ams", ""},
+		"revoked":   {"PUT /v1/enrolment/revoke", `{"Site": "ams"}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lab.WithFleet(t, func(f *lab.Fleet) {
+				const all = "fra1 c shop1"
+				f.Enrol("c", trust.Client, "fra")
+				f.Enrol("ams1", trust.NewDatacenter, "ams")
+				f.Enrol("shop1", trust.NewBranch, "shop")
+				f.Settle()
+				f.Eventually(5*time.Second, "ams runs", rcodeAt(f, all, "ams", dns.RcodeSuccess))
+
+				f.Must(f.Leave(f.Nodes["ams1"]))
+				missing := rcodeAt(f, all, "ams", dns.RcodeServerFailure)
+				f.Eventually(5*time.Second, "ams has left", missing)
+				f.Consistently(3*time.Second, "ams has left", missing, rcodeAt(f, all, "asm", dns.RcodeNameError))
+				if listed := f.Insist("c", "GET /v1/catalog/datacenters", ""); strings.Contains(listed, "ams") {
+					f.T.Errorf("the catalog lists %s after ams has left", listed)
+				}
+				wantStatusAs(f, "c", f.Root, "", situation.Degraded, "consul revoke -site=ams")
+
+				f.Insist("c", end[0], end[1])
+				f.Eventually(5*time.Second, name, rcodeAt(f, all, "ams", dns.RcodeNameError))
+			})
+		})
+	}
+}
+
+// TestNewSiteDeniesNoMissingBranch enrols a site after the hub's rebuild. Only the ledger tells it of the branch, which is down.
+func TestNewSiteDeniesNoMissingBranch(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("shop1", trust.NewBranch, "shop")
+		snapshot := saveSnapshot(f, "fra1")
+		f.Down("shop1", "fra1")
+		rebuild(f, rebuilding{key: "new", snapshot: snapshot, force: true})
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Consistently(20*time.Second, "the branch is down", rcodeAt(f, "new ams1", "shop", dns.RcodeServerFailure))
+		f.Now("a mistyped name", rcodeAt(f, "new ams1", "shpo", dns.RcodeNameError))
+	})
+}
