@@ -114,6 +114,7 @@ type Pools struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
+	restarts   restartNotices
 	refreshing sync.Mutex  // serializes refresh
 	learning   atomic.Bool // true until learnDatacenters has finished
 	restoring  atomic.Bool // gossip has shown a local server that is about to restore a snapshot into a new cluster
@@ -130,6 +131,7 @@ func New(cfg Config, deps Deps) *Pools {
 		p.saved = wan.SavedDatacenters(cfg.WAN)
 	}
 	p.known.init()
+	p.restarts.byName = map[string]restartNotice{}
 	p.others.Store(new([]federation.Server))
 	return p
 }
@@ -274,6 +276,7 @@ func (p *Pools) run(ctx context.Context, pool *lan.Pool) {
 				p.events.Add(e.User.Name, e.User.Payload, e.User.LTime)
 				continue
 			}
+			p.noteRestart(e)
 			p.refresh()
 		case err := <-pool.GaveUp():
 			p.deps.GaveUp(fmt.Errorf("gave up joining the cluster, because the failed attempts have reached the number that "+

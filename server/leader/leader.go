@@ -77,6 +77,8 @@ type Reconciler struct {
 	Unsynced func(ctx context.Context, name string) bool
 	// Stays asks a member over gossip whether it runs and has not left. It returns false if ctx is done before the member says yes.
 	Stays func(ctx context.Context, name string) bool
+	// RestartSeen returns when this server first heard of a member's announced restart.
+	RestartSeen func(name, id string) time.Time
 	// AskToSync asks a member's agent to compare its services and checks with the catalog. It must not block.
 	AskToSync func(name string)
 	// GossipPort is this server's gossip port. It is logged for members whose port is unknown.
@@ -99,7 +101,6 @@ type Reconciler struct {
 	recheck map[string]bool // members to check again after retryPause
 	seen    map[string]bool // names of all members ever seen in the pool
 
-	restarts map[string]restartNotice // keyed by member name
 	// mayBeFormer holds the names of all live members; see mayBeFormerName.
 	mayBeFormer map[string]bool
 
@@ -163,7 +164,6 @@ func (r *Reconciler) needsRecheck() bool {
 // error with one member does not delay the others; the first error is returned.
 func (r *Reconciler) Reconcile(ctx context.Context) error {
 	members := r.Members()
-	r.noteRestarts(members)
 	r.noteNames(members)
 	absent, first := r.reap(ctx, members)
 	note := func(err error) {
