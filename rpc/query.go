@@ -71,6 +71,8 @@ type QueryExecuteRequest struct {
 	NoFailover bool `cbor:",omitempty"`
 	// Steers says that the caller applies traffic policies itself, and asks for QueryExecuteReply.Candidates.
 	Steers bool `cbor:",omitempty"`
+	// Floor is the position of the caller's last result. A follower that has not reached it leaves the request to the leader.
+	Floor query.Position `cbor:",omitempty"`
 }
 
 // QueryOrigin describes the client on whose behalf a prepared query is executed.
@@ -110,6 +112,10 @@ type QueryExecuteReply struct {
 	// Parent reports that another query has a name below this one, as primary.db is below db. It is set only if the request has
 	// Brief. Such a request gets an empty reply instead of an error if no query has the name itself. Release 0.5.0 never sets it.
 	Parent bool `cbor:",omitempty"`
+	// Applied is a position that the server had reached before it read the result. Leads reports that the server was the confirmed
+	// leader, whose result is right even below the request's Floor, as after all disks were put back. Release 0.5.0 sets neither.
+	Applied query.Position `cbor:",omitempty"`
+	Leads   bool           `cbor:",omitempty"`
 	// Reasons says why each datacenter was used or skipped in a failover.
 	Reasons []steer.Reason `cbor:",omitempty"`
 	// Candidates is set if the request has Steers, and a traffic policy or a drain applies. The caller then picks instances from

@@ -11,7 +11,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
-	"consul.internal/steer"
+	"consul.internal/model/query"
 )
 
 // Answer is the result of a prepared query.
@@ -24,6 +24,9 @@ type Answer struct {
 	// Cluster optionally identifies the raft cluster that computed the result; see
 	// Config.AwaitsRestore.
 	Cluster string `cbor:",omitempty"`
+	// Applied and Leads are the fields of rpc.QueryExecuteReply.
+	Applied query.Position `cbor:",omitempty"`
+	Leads   bool           `cbor:"-"`
 	// Confirmed is when the instances were last known to be current, by Config.Clock.
 	Confirmed time.Time `cbor:"-"`
 	// Lagging is true if the answering server may lack committed writes. It is set only for results from the queried datacenter,
@@ -111,6 +114,17 @@ func (c *Cache) get(k key) (_ *entry, generation uint64) {
 	return new(*e), c.generation
 }
 
+// floor returns the position of a query's last result, which may have been empty.
+func (c *Cache) floor(k key) query.Position {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entry(k); e != nil {
+		return e.answer.floor()
+	}
+	emptied := c.emptied[k]
+	return emptied.floor()
+}
+
 // entry returns the entry of a query, or nil. The caller holds c.mu.
 func (c *Cache) entry(k key) *entry {
 	if el, ok := c.entries[k]; ok {
@@ -152,7 +166,9 @@ func (c *Cache) empty(k key, a Answer, err error) {
 	if len(c.emptied) >= c.cfg.Names {
 		clear(c.emptied)
 	}
-	c.emptied[k] = Answer{Result: authdns.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster}
+	c.emptied[k] = Answer{
+		Result: authdns.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster, Applied: a.Applied,
+	}
 }
 
 // revives reports whether answer a is older than the query's tombstone in c.emptied, and so would bring back removed instances. The
@@ -168,41 +184,6 @@ func (c *Cache) drop(el *list.Element) {
 	c.unwatch(e)
 	c.instances -= len(e.answer.held())
 	c.markDirty()
-}
-
-// predates reports whether this answer comes from a lagging server and has a lower raft index than the cached answer. Both indexes
-// belong to the queried datacenter, so they are comparable even if the cached answer came from a failover.
-func (a *Answer) predates(cached *Answer) bool {
-	return a.Lagging && a.Cluster == cached.Cluster && a.Index < cached.Index
-}
-
-// follows reports whether this answer comes from a lagging server and has a higher raft index than the cached instances. It is false
-// for a tombstone, because the index at which a query was deleted is unknown.
-func (a *Answer) follows(cached *Answer) bool {
-	return a.Lagging && a.Cluster == cached.Cluster && a.Index > cached.Index && len(cached.Instances) > 0
-}
-
-// behind reports whether this answer is stale and older than the cached answer, which it then must not replace.
-//
-// Indexes are compared whenever possible, because a restarted server cannot tell the age of its data. For the same reason, an empty answer
-// counts as older only if its index is lower too. A cached answer from a different datacenter wins only until that datacenter is known
-// to have changed.
-func (a *Answer) behind(cached *Answer) bool {
-	const slack = time.Second // reply latency makes the same data appear to differ in age
-	if a.predates(cached) {
-		return true
-	}
-	if a.follows(cached) {
-		return false
-	}
-	if !a.Stale || (len(a.Instances) == 0 && a.Index >= cached.Index) || !a.Confirmed.Add(slack).Before(cached.Confirmed) {
-		return false
-	}
-	if len(a.Reasons) > 0 && a.Reasons[0].Datacenter == cached.Datacenter && a.Index < cached.Index {
-		return true // the query failed over because the lagging server lacks the local instances
-	}
-	return slices.ContainsFunc(a.Reasons, func(r steer.Reason) bool { return r.Datacenter == cached.Datacenter && !r.Current }) ||
-		a.Datacenter == cached.Datacenter
 }
 
 // witnessed returns the given Source.Version if the answer is known to reflect it. It returns 0 if the answering server was

@@ -197,7 +197,7 @@ func decode(data []byte) ([]savedResult, error) {
 // same reports whether two answers have the same index and the same instances, in any order. Comparing indexes is not enough: after
 // a failover, the index still belongs to the queried datacenter, while the instances come from another.
 func (a *Answer) same(o *Answer) bool {
-	sameVersion := a.Index != 0 && a.Index == o.Index && a.Datacenter == o.Datacenter
+	sameVersion := a.Index != 0 && a.floor() == o.floor() && a.Datacenter == o.Datacenter
 	if !sameVersion || len(a.Instances) != len(o.Instances) || !a.sameSites(o) {
 		return false
 	}

@@ -28,6 +28,8 @@ type Servers struct {
 	Mirror           *view.Mirror   // the local datacenter's names on a client agent; nil on a server
 	Clock            boottime.Clock // nil means the system clock
 	AsksPrimary      func() bool    // reports whether resolving a token may need a call to the primary datacenter
+
+	cache *Cache
 }
 
 // NewCache returns a Cache with the default limits that gets its results from q.
@@ -37,7 +39,8 @@ func (q *Servers) NewCache() *Cache {
 	if q.Mirror != nil {
 		cfg.AwaitsRestore = q.Mirror.AwaitsRestore
 	}
-	return New(cfg, q.fetch)
+	q.cache = New(cfg, q.fetch)
+	return q.cache
 }
 
 // source returns the state of a datacenter and one of its services according to the views. It does not block.
@@ -64,6 +67,7 @@ func (q *Servers) source(datacenter, service string) Source {
 // fetch executes a prepared query for DNS. Any server that has a leader may answer. If the view of the datacenter is stale, servers
 // without a leader may answer too, since an old answer is better than none.
 func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after uint64) (Answer, error) {
+	floor := q.cache.floor(key{ask.Datacenter, ask.Name})
 	spelled := ask.Datacenter // naming a datacenter explicitly makes the servers ignore a drain of that whole datacenter
 	if catalog.EqualFold(ask.Datacenter, q.Datacenter) {
 		ask.Datacenter, spelled = "", q.Datacenter
@@ -78,7 +82,7 @@ func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 		Brief:  true, NoFailover: ask.NoFailover, Steers: true,
 	}
 	if q.source(ask.Datacenter, "").Current {
-		in.MaxStale = steer.StaleAfter
+		in.MaxStale, in.Floor = steer.StaleAfter, floor
 	}
 	if ask.Client.IsValid() {
 		in.Origin.IP = ask.Client.String()
@@ -115,7 +119,7 @@ func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 		a.Cluster = q.Mirror.Cluster()
 	}
 	a.Candidates, a.Lagging = out.Candidates, out.Failovers == 0 && out.LastContact > steer.StaleAfter
-	a.Parent = out.Parent
+	a.Parent, a.Applied, a.Leads = out.Parent, out.Applied, out.Leads
 	a.TTL, a.HasTTL = out.DNS.Duration()
 	return a, nil
 }

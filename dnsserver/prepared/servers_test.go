@@ -59,6 +59,7 @@ func TestOnlyThePresentSecretIsRefused(t *testing.T) {
 	} {
 		r := &renewal{secret: "old", next: c.next}
 		q := &Servers{Views: newSession{}, Caller: r, Token: func() string { return r.secret }, AsksPrimary: func() bool { return false }}
+		defer q.NewCache().Close()
 		_, err := q.fetch(t.Context(), authdns.PreparedQuery{Name: "db"}, 7)
 		if errors.Is(err, ErrRefused) != c.refused || !slices.Equal(r.sent, c.sent) {
 			t.Errorf("with the next secret %q, fetch sent %q and returned %v; want %q, refused: %t", c.next, r.sent, err, c.sent, c.refused)

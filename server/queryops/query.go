@@ -212,8 +212,13 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	out := new(rpc.QueryExecuteReply)
 	var q *query.Query
 	var found steer.Candidates
-	as := in.Target
-	err := s.Watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
+	as, opts := in.Target, in.ReadOptions
+	behind := s.applied().Before(in.Floor)
+	if behind { // a leader below the floor has another history, in which MinIndex means nothing
+		opts.Consistency, opts.MinIndex = rpc.Consistent, 0
+	}
+	err := s.Watch(ctx, &opts, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
+		out.Applied, out.Leads = s.applied(), behind || s.Store.HasLease()
 		index, resolved, err := s.resolve(ws, in)
 		q, out.Parent = resolved, in.Brief && s.hasQueriesBelow(ctx, in)
 		if out.Parent && errors.Is(err, fault.UnknownQuery) {
@@ -273,6 +278,12 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 		}
 	}
 	return out, nil
+}
+
+// applied returns the position of this server's state.
+func (s *Ops) applied() query.Position {
+	st := s.Store.State()
+	return query.Position{Cluster: st.Cluster().ID, Index: max(st.Index(), st.Restored())}
 }
 
 // hasQueriesBelow reports whether a query that could answer the request's token has a DNS name below the requested one. The name

@@ -1,0 +1,63 @@
+package prepared
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"consul.internal/dnsserver/authdns"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
+	"consul.internal/rpc"
+	"consul.internal/test/harness"
+)
+
+// replica is a server that has heard from a leader just now, whatever it has applied.
+type replica struct {
+	reply rpc.QueryExecuteReply
+	floor query.Position // of the last request
+}
+
+func (r *replica) Call(_ context.Context, _ string, in, out any) error {
+	r.floor, *out.(*rpc.QueryExecuteReply) = in.(*rpc.QueryExecuteRequest).Floor, r.reply
+	return nil
+}
+
+func (r *replica) has(node string, at query.Position, leads bool) {
+	r.reply = rpc.QueryExecuteReply{ReadMeta: rpc.ReadMeta{Index: at.Index}, Service: "web", Datacenter: "dc1", Applied: at, Leads: leads}
+	if node != "" {
+		r.reply.Instances = []*catalog.Instance{{Node: &catalog.Node{Name: node}, Service: &catalog.Service{Name: "web"}}}
+	}
+}
+
+func TestPositionsOrderResults(t *testing.T) {
+	for name, c := range map[string]struct {
+		node, cluster string
+		index         uint64
+		leads         bool
+		want          string
+	}{
+		"a later result":             {"next", "a", 95, false, "next"},
+		"an earlier result":          {"next", "a", 80, false, "cached"},
+		"an earlier, empty result":   {"", "a", 80, false, "cached"},
+		"a leader that was put back": {"next", "a", 80, true, "next"},
+		"another cluster":            {"next", "b", 80, false, "next"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, first, ask := new(replica), query.Position{Cluster: "a", Index: 90}, authdns.PreparedQuery{Name: "db"}
+			q := &Servers{Views: newSession{}, Caller: r, Token: func() string { return "" }, AsksPrimary: func() bool { return false }}
+			cache := q.NewCache()
+			defer cache.Close()
+			r.has("cached", first, false)
+			harness.Good(cache.Execute(t.Context(), ask))(t)
+			r.has(c.node, query.Position{Cluster: c.cluster, Index: c.index}, c.leads)
+			got := harness.Good(cache.Execute(t.Context(), ask))(t)
+			if len(got.Instances) != 1 || got.Instances[0].Node.Name != c.want || got.Stale != (c.want == "cached") {
+				t.Errorf("%s: got %+v, want the %s instance, which is stale if it was cached", name, got, c.want)
+			}
+			if r.floor != first {
+				t.Errorf("%s: the request has the floor %v, want %v", name, r.floor, first)
+			}
+		})
+	}
+}
