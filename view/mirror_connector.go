@@ -258,6 +258,9 @@ func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64,
 		if e.Heartbeat {
 			arrived = arrivals.dateHeartbeat(arrived, c.askAfter())
 		}
+		if sent := arrivals.last.Add(-e.Delay); sent.Before(arrived) {
+			arrived = sent
+		}
 		excess, err := c.handler.handle(session, e, arrived)
 		forget(excess)
 		if err != nil {

@@ -181,6 +181,8 @@ type Event struct {
 	// means that the token is valid but may not read the subject. With EndUnavailable, the problem keeps this particular server
 	// from serving the subject.
 	Refused string `cbor:",omitempty"`
+	// Delay is how long the event has waited in the connection, as far as the receiving Session can tell.
+	Delay time.Duration `cbor:"-"`
 	// Unknown is set in reply to Ask.Hurry if the relay has no answer in memory. The event has no content.
 	Unknown bool `cbor:",omitempty"`
 	// Filtered is set for KindZones if the token may not read all DNS zones, so that the list may be incomplete.

@@ -28,6 +28,7 @@ type Session struct {
 	zones bool        // the server supports DNS zones; see view.Peer
 	pong  func() Pong // nil unless the session answers pings
 	stop  func() bool // cancels the context.AfterFunc that closes conn
+	clock senderClock
 	once  sync.Once
 	wg    sync.WaitGroup // tracks the flush goroutine
 
@@ -68,7 +69,7 @@ func (cl *Client) open(ctx context.Context, c net.Conn, r Request, heartbeat tim
 	if r.Datacenter == "" {                                   // answering pings on the local datacenter's session is enough
 		s.pong = cl.Pong
 	}
-	if err := s.handshake(hello{version, r.Datacenter, r.Hop, heartbeat, r.Node, s.pong != nil, shared, r.Limit}); err != nil {
+	if err := s.handshake(hello{version, r.Datacenter, r.Hop, heartbeat, r.Node, s.pong != nil, shared, r.Limit, true}); err != nil {
 		_ = s.Close() // the handshake error is the one to report
 		if ctx.Err() != nil {
 			err = fault.With(fault.Unavailable, context.Cause(ctx))
@@ -96,7 +97,7 @@ func (s *Session) handshake(h hello) error {
 	if a.Version < minVersion || (h.Shared && !a.Shared) {
 		return ErrOldServer
 	}
-	s.full, s.zones = a.Full, a.Zones
+	s.full, s.zones, s.clock = a.Full, a.Zones, newSenderClock()
 	return nil
 }
 
@@ -160,10 +161,16 @@ func (s *Session) Responsive() bool { return false }
 // Recv waits for the next event.
 func (s *Session) Recv() (view.Event, error) {
 	data, err := s.readAnsweringPings()
+	for err == nil && len(data) == stampSize {
+		s.clock.note(data)
+		data, err = s.readAnsweringPings()
+	}
 	if err != nil {
 		return view.Event{}, readError(err)
 	}
-	return readEvent(data, s.codec)
+	e, err := readEvent(data, s.codec)
+	e.Delay = s.clock.delay()
+	return e, err
 }
 
 func readError(err error) error {

@@ -22,6 +22,7 @@ type conn struct {
 	node       string    // name of the agent, "" if unknown
 	relayed    bool      // the session is for a remote datacenter
 	expires    time.Time // of the agent's certificate; zero without one
+	greeted    time.Time // when the hello arrived; zero unless it asks for stamps
 	subscriber view.Subscriber
 	interval   time.Duration // time between heartbeats
 	beat       atomic.Bool   // the next event should be a heartbeat
@@ -48,6 +49,9 @@ func (c *conn) run() error {
 	r := Request{h.Datacenter, h.Hop, h.Node, h.Limit} // unchanged, because an opRetry must name the request as the peer sent it
 	if untrusted := c.server.deps.Untrusted; untrusted != nil && untrusted(c.Conn) {
 		h.Node = ""
+	}
+	if h.Stamps {
+		c.greeted = time.Now()
 	}
 	if h.Shared {
 		if err := c.answerHello(answer{Version: version, Shared: true, Full: true}); err != nil {
@@ -142,7 +146,7 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 	if c.pings.due.Swap(false) {
 		buf = append(buf, make([]byte, lengthSize)...)
 	}
-	for {
+	for stamped := false; ; {
 		e, ok, again, err := c.subscriber.Next(c.beat.Swap(false))
 		if err != nil {
 			return buf, err
@@ -156,6 +160,9 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 		if e.Heartbeat {
 			c.timer.Reset(c.untilNextBeat(&e))
 		}
+		if !stamped && !c.greeted.IsZero() {
+			buf, stamped = c.appendStamp(append(buf, 0, 0, 0, stampSize)), true
+		}
 		if buf, err = appendEvent(buf, c.server.codec, &e); err != nil {
 			return buf, err
 		}
@@ -163,7 +170,7 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 			if err := write(buf); err != nil {
 				return buf, err
 			}
-			buf = buf[:0]
+			buf, stamped = buf[:0], false
 		}
 	}
 	if len(buf) == 0 {

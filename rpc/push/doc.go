@@ -7,6 +7,8 @@
 // An empty frame requests a heartbeat. An Event starts with the per-subscriber fields (see head);
 // the rest is encoded once and shared by all subscribers that receive the same update.
 //
+// Each write of the server carries a stamp of its clock; see clock.go.
+//
 // An empty frame from the server is a ping, which the agent answers with a Pong. Servers ping only
 // agents that offer it in their hello.
 //

@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"encoding/binary"
 	"math"
 	"sync"
 	"time"
@@ -149,10 +150,15 @@ func (c *sharedClient) read() error {
 		if err != nil {
 			return err
 		}
+		_, size := binary.Uvarint(f.body)
+		c.wire.clock.note(f.body[size:])
 		c.pinged = false
 		for _, s := range c.sessions {
 			s.beat(time.Duration(ms) * time.Millisecond)
 		}
+		return nil
+	case opStamp:
+		c.wire.clock.note(f.body)
 		return nil
 	case opMark:
 		return c.send(sharedFrame{op: opEcho})
@@ -192,7 +198,8 @@ type arrival struct {
 	head
 	content []byte
 	at      time.Time
-	cost    int // bytes counted towards maxUnread; 0 for a heartbeat from an opBeat
+	delay   time.Duration // see view.Event.Delay
+	cost    int           // bytes counted towards maxUnread; 0 for a heartbeat from an opBeat
 }
 
 // await waits for the server's answer.
@@ -239,7 +246,7 @@ func (s *sharedSession) receive(f sharedFrame) (err error) {
 			s.position = h.position
 		}
 		cost := len(content) + eventCost
-		s.queue, s.unread = append(s.queue, arrival{h, content, s.client.heard, cost}), s.unread+cost
+		s.queue, s.unread = append(s.queue, arrival{h, content, s.client.heard, s.client.wire.clock.delay(), cost}), s.unread+cost
 		s.parts, s.joined, s.heard = nil, false, s.client.heard
 		notify.Signal(s.changed)
 	case opJoin:
@@ -276,7 +283,7 @@ func (s *sharedSession) receiveAnswer(f sharedFrame) error {
 // example while the data for s waits behind other transfers. The event then has no position, and shows only that the server is
 // alive.
 func (s *sharedSession) beat(age time.Duration) {
-	a := arrival{at: s.client.heard}
+	a := arrival{at: s.client.heard, delay: s.client.wire.clock.delay()}
 	switch {
 	case s.joined:
 		a.head = head{age: age, position: s.position}
@@ -304,7 +311,9 @@ func (s *sharedSession) Recv() (view.Event, error) {
 		return view.Event{}, err
 	}
 	a.age += time.Since(a.at)
-	return decodeEvent(a.head, a.content, s.client.wire.codec)
+	e, err := decodeEvent(a.head, a.content, s.client.wire.codec)
+	e.Delay = a.delay
+	return e, err
 }
 
 func (s *sharedSession) next() (arrival, error) {

@@ -29,10 +29,11 @@ const (
 	opEvent                   // the body is an event's head and the rest of its content; it implies opLeave
 	opJoin                    // opBeat now covers the session; the body is its index (same cluster and epoch as before)
 	opLeave                   // opBeat no longer covers the session
-	opBeat                    // the heartbeat of all joined sessions; the body is their greatest age in milliseconds
+	opBeat                    // the heartbeat of all joined sessions; the body is their greatest age in milliseconds, and then a stamp
 	opEnd                     // ends a session; the body is an answer
 	opRetry                   // a request refused with answer.Watched may be retried; the body is the Request
 	opMark                    // asks for an opEcho, to measure queueing delay; see window
+	opStamp                   // dates the following frames; the body is a stamp of clock.go
 )
 
 const (

@@ -34,11 +34,12 @@ type writerState struct {
 
 // round collects the frames of one write.
 type round struct {
-	number uint64
-	buf    []byte
-	beat   bool          // the round ends with an opBeat
-	began  time.Time     // start of the round, before any age was measured
-	age    time.Duration // the greatest age of a joined session
+	number  uint64
+	buf     []byte
+	beat    bool          // the round ends with an opBeat
+	stamped bool          // buf has an opStamp
+	began   time.Time     // start of the round, before any age was measured
+	age     time.Duration // the greatest age of a joined session
 }
 
 // write sends frames until ctx is done or the connection fails.
@@ -108,7 +109,9 @@ func (c *sharedConn) fill(r *round) {
 		}
 	}
 	if r.beat {
-		r.buf = beatFrame(r.age + time.Since(r.began)).append(r.buf)
+		f := beatFrame(r.age + time.Since(r.began))
+		f.body = c.appendStamp(f.body)
+		r.buf = f.append(r.buf)
 	}
 	c.requeue(append(starved, unfinished...))
 }
@@ -210,6 +213,9 @@ func (c *sharedConn) appendPart(s *serverSession, r *round) bool {
 	defer c.mu.Unlock()
 	if len(s.content) > 0 && !c.window.open() {
 		return false
+	}
+	if !r.stamped && !c.greeted.IsZero() {
+		r.buf, r.stamped = sharedFrame{op: opStamp, body: c.appendStamp(nil)}.append(r.buf), true
 	}
 	var f sharedFrame
 	if len(s.content) > partSize {
