@@ -78,12 +78,14 @@ type AdmitRequest struct {
 	Hash    string          // of the invitation's secret; empty for a machine that is enrolled already
 	Fetches bool            // the machine takes the secrets in the reply; release 0.4.0 needs derived ones
 	Keys    trust.KeyReport // of a client agent, if they are ahead of the calling server's keys
+	Verdict trust.Verdict   // the calling server's proposal for a pending rebuild
 }
 
 type AdmitReply struct {
 	Machine trust.Machine
 	Primary string
-	Secrets trust.Tokens // of the machine's tokens that this datacenter writes
+	Secrets trust.Tokens  // of the machine's tokens that this datacenter writes
+	Verdict trust.Verdict // the outcome of the request's proposal; leaders before 0.6.0 leave it zero
 }
 
 // EnrolWatchRequest waits until a non-zero field of Version is outdated, or until one of the tokens is missing or has a different secret.

@@ -1,11 +1,13 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -104,6 +106,8 @@ func (k *Keeper) answerInquiry(ctx context.Context, peer *trust.Machine) *enroll
 // rebuildPoll collects what the machines say about a pending rebuild.
 // One machine's report is not enough, because a machine that was off may know only servers that have been replaced since.
 type rebuildPoll struct {
+	objected atomic.Bool // a former server has answered, which the leader may not know yet
+
 	mu    sync.Mutex
 	began time.Time       // when the first machine has reached no former server
 	heard map[string]bool // the IDs of those client agents, and of the sites of those servers
@@ -142,12 +146,12 @@ func (k *Keeper) decideRebuild(ctx context.Context, peer *trust.Machine, w enrol
 		return nil
 	case r.State != trust.Pending:
 	case w == enroll.ReachesFormer:
-		k.setVerdict(peer, trust.Void)
+		k.propose(ctx, peer, trust.Void)
 	case !k.poll.add(s.Ledger, s.Self.Site, peer):
 	case k.reachesFormer(ctx, r):
-		k.setVerdict(peer, trust.Void)
+		k.propose(ctx, peer, trust.Void)
 	case ctx.Err() == nil:
-		k.setVerdict(peer, trust.Final)
+		k.propose(ctx, peer, trust.Final)
 	}
 	switch k.State().Ledger.Rebuild.State {
 	case trust.Pending:
@@ -169,22 +173,30 @@ func (k *Keeper) reachesFormer(ctx context.Context, r trust.Rebuild) bool {
 	return slices.ContainsFunc(found, func(o FoundServer) bool { return o.Epoch < r.Epoch })
 }
 
-// setVerdict ends a pending rebuild. If two verdicts arrive concurrently, the first wins.
-func (k *Keeper) setVerdict(peer *trust.Machine, verdict trust.RebuildState) {
+// propose asks the leader to end a pending rebuild, and adopts the outcome. After an error, the next exchange proposes again.
+func (k *Keeper) propose(ctx context.Context, peer *trust.Machine, state trust.RebuildState) {
+	if state == trust.Void {
+		k.poll.objected.Store(true)
+	} else if k.poll.objected.Load() {
+		state = trust.Void
+	}
+	s := k.State()
+	proposal := trust.Verdict{Epoch: s.Ledger.Rebuild.Epoch, State: state}
+	out, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: s.Self, Seed: s.Seed(), Fetches: true, Verdict: proposal})
+	if err != nil {
+		k.log.Debug("the leader could not record the outcome of the rebuild; retrying", zap.Error(err))
+		return
+	}
+	verdict := cmp.Or(out.Verdict, proposal)
 	k.change(func(id *trust.Identity) {
-		r := id.Ledger.Rebuild
-		if r.State != trust.Pending {
-			return
-		}
-		r.State, r.Former = verdict, nil
-		id.Ledger = id.Ledger.Merge(&trust.Ledger{Rebuild: r})
-		if verdict == trust.Final {
-			k.log.Info("the rebuild is final, because no former server answers", zap.String("checked_with", peer.Name))
-			return
-		}
-		k.log.Error(`the rebuild is void, because a former server answers; no machine will follow it. Switch this server off, `+
-			`or see "A former server answers" in docs/guides/rebuild.md`, zap.String("checked_with", peer.Name))
+		id.Ledger = id.Ledger.Merge(&trust.Ledger{Rebuild: id.Ledger.Rebuild.Conclude(verdict)})
 	})
+	if verdict.State == trust.Final {
+		k.log.Info("the rebuild is final, because no former server answers", zap.String("checked_with", peer.Name))
+		return
+	}
+	k.log.Error(`the rebuild is void, because a former server answers; no machine will follow it. Switch this server off, `+
+		`or see "A former server answers" in docs/guides/rebuild.md`, zap.String("checked_with", peer.Name))
 }
 
 // inquire lets the server of another site at addr decide a pending rebuild, before this server tells it anything.

@@ -54,6 +54,21 @@ func (r Rebuild) replaces(old Rebuild) bool {
 	return cmp.Or(cmp.Compare(r.Epoch, old.Epoch), cmp.Compare(r.State, old.State)) > 0
 }
 
+// Conclude returns the rebuild after a verdict on the given epoch. Only the first verdict counts. A merge prefers Final to Void, so all
+// verdicts of a site must pass through one place, which is its leader.
+func (r Rebuild) Conclude(v Verdict) Rebuild {
+	if r.State == Pending && r.Epoch == v.Epoch && (v.State == Void || v.State == Final) {
+		r.State, r.Former = v.State, nil
+	}
+	return r
+}
+
+// Verdict is the state of a rebuild that a server proposes, or that its leader has recorded.
+type Verdict struct {
+	Epoch Epoch
+	State RebuildState
+}
+
 // EpochOf returns the latest epoch among the servers of a site.
 func (l *Ledger) EpochOf(site Site) (latest Epoch) {
 	for _, m := range l.Servers {

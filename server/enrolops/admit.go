@@ -19,7 +19,7 @@ import (
 )
 
 // admit records a machine if it is not recorded yet, and creates its missing tokens. The record is the only write that spends an
-// invitation, so an invitation cannot be partly spent.
+// invitation, so an invitation cannot be partly spent. A request with a Verdict only concludes a rebuild.
 func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply, error) {
 	if s.Enrolled() && subtle.ConstantTimeCompare([]byte(in.Token), []byte(s.keeper.State().Ledger.Password())) != 1 {
 		return nil, fault.Newf(fault.Unavailable, "the caller is not a server with the newest root")
@@ -38,6 +38,10 @@ func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply,
 	}
 	if id.Ledger.IsRevoked(m) {
 		return nil, trust.ErrRevoked(m)
+	}
+	if in.Verdict.State != 0 && m.Site == id.Self.Site {
+		r := id.Ledger.Rebuild.Conclude(in.Verdict)
+		return &rpc.AdmitReply{Verdict: trust.Verdict{Epoch: r.Epoch, State: r.State}}, s.commit(ctx, &trust.Ledger{Rebuild: r})
 	}
 	secrets := m.Secrets(in.Seed)
 	if record := id.Ledger.Machine(m.ID()); record != nil {

@@ -1,0 +1,41 @@
+package enrolment_test
+
+import (
+	"crypto/x509"
+	"testing"
+
+	"consul.internal/model/trust"
+	"consul.internal/rpc/enroll"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
+)
+
+// TestVoidRebuildStaysVoid lets one new server hear an objection, and another one find no former server.
+func TestVoidRebuildStaysVoid(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("c", trust.Client, "fra")
+		snapshot := saveSnapshot(f, "fra1")
+		f.Down("c", "fra1")
+		rebuild(f, rebuilding{key: "new1", snapshot: snapshot})
+		f.Enrol("new2", trust.Server, "fra")
+		f.Net.Cut(f.Nodes["new1"].IP, f.Nodes["new2"].IP)
+		testify(f, "c", "new1", enroll.ReachesFormer)
+		testify(f, "c", "new2", enroll.ReachesNone)
+		f.Net.HealAll()
+		wantRebuild(f, "new1", trust.Void)
+		wantRebuild(f, "new2", trust.Void)
+	})
+}
+
+// testify tells a rebuilt server what a client agent has found, and wants a refusal.
+func testify(f *lab.Fleet, client, server string, w enroll.Witness) {
+	f.T.Helper()
+	own := harness.Good(f.Identity(client).Certificate())(f.T)
+	c := harness.Good(f.Net.Host("10.9.9.9").Dial(f.T.Context(), f.Nodes[server].IP+":8300"))(f.T)
+	_, err := enroll.Exchange(f.T.Context(), c, own, func([]*x509.Certificate) (*enroll.Offer, error) {
+		return &enroll.Offer{Witness: w}, nil
+	})
+	if err == nil {
+		f.T.Errorf("%s has given its ledger to %s", server, client)
+	}
+}
