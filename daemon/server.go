@@ -115,6 +115,9 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 			KeepSessions: cfg.SessionGrace > 0, Servers: d.pools.LiveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
 			Stays: pool.Stays, RestartSeen: d.pools.RestartSeen,
 		}
+		if d.keeper != nil {
+			r.Returning = d.keeper.IsReturning
+		}
 		r.Run(ctx)
 	})
 	connections.Caller = d.srv.TrustedCaller()

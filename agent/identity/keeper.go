@@ -64,6 +64,7 @@ type Keeper struct {
 	state        atomic.Pointer[State]
 	open         atomic.Bool
 	poll         rebuildPoll
+	returning    returningClients
 	failures     failures
 	beacons      chan []byte
 	tokenRefused chan struct{}

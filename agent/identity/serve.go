@@ -22,6 +22,9 @@ const tokenWait = time.Second
 func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
 	chain := c.ConnectionState().PeerCertificates
 	sender, err := k.State().Ledger.Recognize(chain)
+	if err == nil {
+		k.noteVisit(sender)
+	}
 	return enroll.ServeExchange(ctx, c, err == nil && sender.Server, func(ctx context.Context, in *enroll.Offer) (*enroll.Answer, error) {
 		peer, unknown := k.State().Ledger.Recognize(chain) // the peer may have delayed its offer past a revocation or a new root
 		switch {

@@ -14,8 +14,9 @@ import (
 )
 
 // Beacons are sent every quickBeacons while the rebuild is pending and during a leader's first quickRounds rounds. After that
-// they are sent every slowBeacons.
+// they are sent every slowBeacons. The pauses begin at firstBeacon, so that the agents answer before the leader takes them for dead.
 const (
+	firstBeacon               = 250 * time.Millisecond
 	quickBeacons, slowBeacons = 2 * time.Second, 16 * time.Second
 	quickRounds               = 30
 )
@@ -23,9 +24,10 @@ const (
 // SendBeacons directs the agents of a rebuilt site to this server, until ctx is done. It runs on the leader. Agents that have
 // not yet switched to the rebuilt cluster use a different gossip key, and may know only the former servers' addresses.
 func (s *Ops) SendBeacons(ctx context.Context) {
-	for round, pause := 0, quickBeacons; sleep.For(ctx, pause); round++ {
+	for round, pause := 0, firstBeacon; sleep.For(ctx, pause); round++ {
 		id := s.keeper.State()
 		rebuild := id.Ledger.Rebuild
+		pause = min(2*pause, quickBeacons)
 		if rebuild.State != trust.Pending && round >= quickRounds {
 			pause = slowBeacons
 		}

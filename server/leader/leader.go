@@ -79,6 +79,8 @@ type Reconciler struct {
 	Stays func(ctx context.Context, name string) bool
 	// RestartSeen returns when this server first heard of a member's announced restart.
 	RestartSeen func(name, id string) time.Time
+	// Returning reports whether an agent waits to be let into a rebuilt site. It is nil unless the server is enrolled.
+	Returning func(name string) bool
 	// AskToSync asks a member's agent to compare its services and checks with the catalog. It must not block.
 	AskToSync func(name string)
 	// GossipPort is this server's gossip port. It is logged for members whose port is unknown.

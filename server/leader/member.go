@@ -228,7 +228,7 @@ func (r *Reconciler) failed(ctx context.Context, m Member) error {
 		return err
 	case w.kept:
 		return nil // watchPings monitors kept members
-	case r.restarting(m), r.mayBeMoving(m) && !w.answers():
+	case r.restarting(m), r.Returning != nil && r.Returning(m.Name), r.mayBeMoving(m) && !w.answers():
 		r.recheckSoon(m.Name)
 		return nil
 	case r.Reachable(ctx, m):

@@ -2,7 +2,10 @@ package enrolment_test
 
 import (
 	"crypto/x509"
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"consul.internal/model/trust"
 	"consul.internal/rpc/enroll"
@@ -38,4 +41,28 @@ func testify(f *lab.Fleet, client, server string, w enroll.Witness) {
 	if err == nil {
 		f.T.Errorf("%s has given its ledger to %s", server, client)
 	}
+}
+
+// TestPendingRebuildKeepsLiveClient has a dead client agent, so the rebuild stays pending for the whole time of objections.
+func TestPendingRebuildKeepsLiveClient(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("live", trust.Client, "fra")
+		f.Enrol("dead", trust.Client, "fra")
+		snapshot := saveSnapshot(f, "fra1")
+		f.Down("dead", "fra1")
+		f.Net.Cut(f.Nodes["live"].IP, f.Nodes["fra1"].IP) // each search for the former server takes its full time
+		rebuild(f, rebuilding{key: "new", snapshot: snapshot})
+		has := func(machine string, want bool) lab.Look {
+			return func() error {
+				addrs, err := f.Resolve("new", "web.service.consul.")
+				if err != nil || slices.Contains(addrs, f.Nodes[machine].IP) != want {
+					return fmt.Errorf("got %v and the error %v; %s must be among them: %t", addrs, err, machine, want)
+				}
+				return nil
+			}
+		}
+		f.Eventually(6*time.Second, "the dead agent is out", has("dead", false))
+		f.Consistently(25*time.Second, "the live agent stays", has("live", true))
+		wantRebuild(f, "new", trust.Final)
+	})
 }
