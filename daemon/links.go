@@ -8,6 +8,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"consul.internal/gossip"
+	"consul.internal/model/trust"
 	"consul.internal/rpc/link"
 	"consul.internal/wan/paths"
 )
@@ -55,7 +56,9 @@ func (d *Daemon) newPaths() *paths.Paths {
 			return id.Branches[datacenter] || (id.Self.Site.Branch && datacenter == id.Self.Site.Datacenter)
 		}
 		deps.Learned = func() map[string][]string { return d.keeper.State().HubContacts(s.Federation.Link) }
-		deps.IsRevoked = func(datacenter, name string) bool { return d.keeper.State().Ledger.IsRevokedServer(datacenter, name) }
+		deps.IsRevoked = func(sv link.Server) bool {
+			return d.keeper.State().Ledger.Refuses(trust.PoolServer{Datacenter: sv.Datacenter, Name: sv.Name, Alive: sv.Alive})
+		}
 	}
 	links := link.New(link.Config{
 		Self: link.Peer{Datacenter: s.Node.Datacenter, ID: d.nodeID, Name: s.Node.Name, Gossip: self}, Hubs: s.Federation.Link,

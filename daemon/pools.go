@@ -2,11 +2,14 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"net"
 
 	"consul.internal/configs"
 	"consul.internal/federation/pools"
+	"consul.internal/model/trust"
+	"consul.internal/wan"
 )
 
 // newPools creates d's gossip pools. Their callbacks refer to components that are created later.
@@ -40,7 +43,11 @@ func (d *Daemon) newPools() *pools.Pools {
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon
 		deps.Sites = func() []string { return k.State().Sites }
-		deps.Revoked = func(datacenter, server string) bool { return k.State().Ledger.IsRevokedServer(datacenter, server) }
+		deps.Ledger = func() (*trust.Ledger, <-chan struct{}) {
+			id := k.State()
+			return id.Ledger, id.Changed
+		}
+		cfg.WAN.Identity.Extra[wan.TagEpoch] = fmt.Sprint(k.State().Ledger.ServerEpoch(&k.State().Self))
 		deps.Trusts = func(server string) bool { return k.State().Ledger.TrustsServer(k.State().Self.Site, server) }
 	}
 	return pools.New(cfg, deps)

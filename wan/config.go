@@ -6,10 +6,12 @@ import (
 	"net/netip"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
+	"consul.internal/model/trust"
 	"consul.internal/wan/paths"
-	"go.uber.org/zap"
 )
 
 // Config configures the server's membership in the WAN pool.
@@ -92,6 +94,6 @@ type Deps struct {
 	OwnServers func() []gossip.ServerMember
 	// Cluster returns the current values for gossip.Identity.Cluster and gossip.Identity.Origin.
 	Cluster func() (id, origin string)
-	// Revoked reports whether an enrolled server refuses the server with the given node name. Optional.
-	Revoked func(datacenter, node string) bool
+	// Ledger returns the enrolment ledger, and a channel that is closed at its next change. It is nil unless the server is enrolled.
+	Ledger func() (*trust.Ledger, <-chan struct{})
 }

@@ -20,7 +20,8 @@
 //
 // Each server announces the ID of its cluster and its origin. The origin is the ID of the cluster that first created the data. A
 // cluster that was restored from a snapshot has a new ID and the snapshot's origin; any other cluster is its own origin. "Alive"
-// is the status in this server's gossip pool, except that a revoked server counts as failed at once. A server that announces no
+// is the status in this server's gossip pool, except that a server counts as failed at once if it is revoked, or announces
+// an epoch from before its site's rebuild. A server that announces no
 // cluster ID yet is assumed to belong to the chosen cluster, but does not count as one of its live servers.
 //
 // A choice records these facts:

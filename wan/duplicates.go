@@ -49,7 +49,7 @@ func (p *Pool) updateChoices() error {
 		before[s.Datacenter] = p.choices.get(s.Datacenter).Cluster
 		s.Level = p.lastLevel(m)
 		// A rebuilt site takes over as soon as its former servers are revoked. Gossip needs up to a minute to detect their failure.
-		if p.deps.Revoked != nil && p.deps.Revoked(s.Datacenter, strings.TrimSuffix(m.Name, "."+s.Datacenter)) {
+		if p.isRevoked(m.Name, m.Tags, m.Status) {
 			s.pooled = gossip.StatusFailed
 		}
 		now.servers[s.Datacenter] = append(now.servers[s.Datacenter], s)
@@ -92,8 +92,12 @@ func (p *Pool) admit(m gossip.Member) bool {
 }
 
 // displaces reports whether joiner may take over holder's member name; both arguments are gossip tags. The joiner must belong
-// to the cluster chosen for its datacenter, and the holder to another cluster. displaces implements gossip.Deps.Displaces.
+// to the cluster chosen for its datacenter, and the holder to another cluster. A server of a rebuilt site also displaces a former
+// one. displaces implements gossip.Deps.Displaces.
 func (p *Pool) displaces(joiner, holder map[string]string) bool {
+	if former := p.isRevoked("", holder, gossip.StatusAlive); former != p.isRevoked("", joiner, gossip.StatusAlive) {
+		return former
+	}
 	chosen := p.choices.get(joiner["dc"]).Cluster
 	return chosen != "" && joiner[gossip.TagCluster] == chosen && !slices.Contains([]string{"", chosen}, holder[gossip.TagCluster])
 }

@@ -91,8 +91,11 @@ func (p *Pool) missingChanged() {
 func (p *Pool) keepKnown(ctx context.Context) {
 	tick := time.NewTicker(expiryInterval)
 	defer tick.Stop()
-	for {
+	for changed := p.ledgerChanged(); ; {
 		select {
+		case <-changed: // a revocation may change the choice of a cluster
+			changed = p.ledgerChanged()
+			p.remember(seenInterval)
 		case <-tick.C:
 			before := len(p.known.list(remoteServer.missing))
 			p.remember(seenInterval)

@@ -12,15 +12,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/federation"
 	"consul.internal/gossip"
 	"consul.internal/internal/notify"
 	"consul.internal/lan"
 	"consul.internal/lan/events"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/wan"
 	"consul.internal/wan/paths"
-	"go.uber.org/zap"
 )
 
 // Config configures an agent's pools.
@@ -63,10 +65,10 @@ type Deps struct {
 	FlushDNS func(name string) (removed int)
 	// AddressLost reports whether the agent's advertised address has disappeared from this machine.
 	AddressLost func() bool
-	// Trusts, Revoked and Beacon are set on an enrolled agent; see lan.ServerListDeps, wan.Deps and gossip.Deps.
-	Revoked func(datacenter, server string) bool
-	Trusts  func(server string) bool
-	Beacon  func(payload []byte)
+	// Trusts, Ledger and Beacon are set on an enrolled agent; see lan.ServerListDeps, wan.Deps and gossip.Deps.
+	Ledger func() (*trust.Ledger, <-chan struct{})
+	Trusts func(server string) bool
+	Beacon func(payload []byte)
 	// Sites returns the names of the enrolled sites that are not revoked. It is nil on an agent that is not enrolled.
 	Sites func() []string
 

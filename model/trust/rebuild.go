@@ -79,15 +79,17 @@ func (l *Ledger) EpochOf(site Site) (latest Epoch) {
 	return latest
 }
 
-// isFormer reports whether m is a server from before its site's last rebuild. Release 0.4.0 drops the epoch from the records
-// and certificates that pass through it, so either source counts.
-func (l *Ledger) isFormer(m *Machine) bool {
-	epoch := m.Epoch
+// ServerEpoch returns the epoch of a server. Release 0.4.0 drops the epoch from the records and certificates that pass through it, so
+// either source counts.
+func (l *Ledger) ServerEpoch(m *Machine) Epoch {
 	if record := l.Servers[m.ID()]; record != nil {
-		epoch = max(epoch, record.Epoch)
+		return max(m.Epoch, record.Epoch)
 	}
-	return m.Server && epoch < l.EpochOf(m.Site)
+	return m.Epoch
 }
+
+// isFormer reports whether m is a server from before its site's last rebuild.
+func (l *Ledger) isFormer(m *Machine) bool { return m.Server && l.ServerEpoch(m) < l.EpochOf(m.Site) }
 
 // IsOfUnknownRebuild reports whether m is a server created by a rebuild that this ledger has not accepted.
 func (l *Ledger) IsOfUnknownRebuild(m *Machine) bool {

@@ -99,3 +99,25 @@ func TestTokenGenerations(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedMembers(t *testing.T) {
+	fra, ams := NewSite("fra", false), NewSite("ams", false)
+	l := Of(&Machine{Name: "a", Key: "1", Site: fra, Server: true}, &Machine{Name: "b", Key: "2", Site: fra, Server: true},
+		&Machine{Name: "a", Key: "3", Site: fra, Server: true, Epoch: 7}, &Machine{Name: "a", Key: "4", Site: ams, Server: true})
+	for name, c := range map[string]struct {
+		member PoolServer
+		want   bool
+	}{
+		"a former server":                         {PoolServer{"fra", "b", nil, true}, true},
+		"a former server with the new one's name": {PoolServer{"fra", "a", new(Epoch(0)), true}, true},
+		"the new server":                          {PoolServer{"fra", "a", new(Epoch(7)), false}, false},
+		"the new server, known from disk":         {PoolServer{"fra", "a", nil, false}, false},
+		"a lost server that the snapshot lacks":   {PoolServer{"fra", "c", nil, false}, true},
+		"a server that has just enrolled":         {PoolServer{"fra", "c", nil, true}, false},
+		"a failed server of another site":         {PoolServer{"ams", "c", nil, false}, false},
+	} {
+		if got := l.Refuses(c.member); got != c.want {
+			t.Errorf("%s: Refuses() = %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -34,3 +34,29 @@ func (l *Ledger) IsRevokedServer(datacenter, name string) (revoked bool) {
 	}
 	return revoked
 }
+
+// PoolServer is a member of the WAN pool.
+type PoolServer struct {
+	Datacenter, Name string
+	Epoch            *Epoch // nil if the server announces none, as before release 0.6.0, or is known only from disk
+	Alive            bool
+}
+
+// Refuses reports whether a member of the WAN pool is revoked, or was replaced by a rebuild. Its name is not enough, because the new
+// server may have the same one, and the snapshot may not know it.
+func (l *Ledger) Refuses(s PoolServer) bool {
+	var epoch Epoch
+	recorded := false
+	for _, m := range l.Servers {
+		if _, revoked := l.RevokedSites[m.Site.ID]; !revoked && strings.EqualFold(m.Site.Datacenter, s.Datacenter) {
+			epoch, recorded = max(epoch, m.Epoch), recorded || strings.EqualFold(m.Name, s.Name)
+		}
+	}
+	switch {
+	case l.IsRevokedServer(s.Datacenter, s.Name):
+		return true
+	case s.Epoch != nil:
+		return *s.Epoch < epoch
+	}
+	return epoch > 0 && !recorded && !s.Alive // a live server may be newer than this ledger
+}

@@ -44,7 +44,7 @@ func (s *Links) learned() map[string][]string {
 }
 
 func (s *Links) isRevoked(sv Server) bool {
-	return s.deps.IsRevoked != nil && s.deps.IsRevoked(sv.Datacenter, sv.Name)
+	return s.deps.IsRevoked != nil && s.deps.IsRevoked(sv)
 }
 
 // wantLearned adds the learned addresses of the hubs that have no link. Once a hub has a link, its other servers are discovered

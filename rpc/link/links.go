@@ -44,7 +44,7 @@ type Deps struct {
 	// Learned returns the addresses of the hubs that were saved from Links.HubAddresses, the newest first. IsRevoked reports whether
 	// a server is revoked. Both are nil unless identity_dir is set, and must not block.
 	Learned   func() map[string][]string
-	IsRevoked func(datacenter, name string) bool
+	IsRevoked func(Server) bool
 }
 
 // Links holds the links that a server has dialed or accepted.

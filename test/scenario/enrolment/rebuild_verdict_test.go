@@ -66,3 +66,28 @@ func TestPendingRebuildKeepsLiveClient(t *testing.T) {
 		wantRebuild(f, "new", trust.Final)
 	})
 }
+
+// TestRebuildUnderFormerName gives the new server the name of a lost one, which the hub's gossip still lists as alive.
+func TestRebuildUnderFormerName(t *testing.T) {
+	for _, role := range []trust.Role{trust.NewBranch, trust.NewDatacenter} {
+		t.Run(string(role), func(t *testing.T) {
+			lab.WithFleet(t, func(f *lab.Fleet) {
+				f.Enrol("ams1", role, "ams")
+				f.Enrol("ams2", trust.Server, "ams")
+				f.Enrol("ams3", trust.Server, "ams")
+				f.Settle()
+				admin := f.CreateToken("ams", `"Local": true, "Policies": [{"Name": "global-management"}]`)
+				snapshot := harness.Good(f.Request("ams1", admin.SecretID, "GET /v1/snapshot", ""))(f.T)
+				f.Down("ams1", "ams2", "ams3")
+				rebuild(f, rebuilding{key: "new", name: "ams1", snapshot: snapshot, join: "fra1"})
+				f.Eventually(15*time.Second, "the hub uses the new cluster", func() error {
+					addrs, err := f.Resolve("fra1", "ams1.node.ams.consul.")
+					if !slices.Contains(addrs, f.Nodes["new"].IP) {
+						return fmt.Errorf("got %v and the error %v", addrs, err)
+					}
+					return nil
+				})
+			})
+		})
+	}
+}
