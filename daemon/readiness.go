@@ -37,6 +37,8 @@ func (d *Daemon) namesAreCurrent(ctx context.Context) error {
 		return errors.New("the servers do not accept the agent's DNS token")
 	case status.Stale:
 		return errors.New("the agent answers from memory, because it cannot reach an up-to-date server")
+	case status.AwaitsRestore:
+		return errors.New("the agent answers from memory, because the servers are a new cluster that awaits its restore")
 	}
 	return nil
 }

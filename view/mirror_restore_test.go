@@ -3,6 +3,7 @@ package view_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -52,12 +53,16 @@ func TestNamesOutliveTheirCluster(t *testing.T) {
 		want(t, "registered again", say(m, t, "db"), "db: b/d")
 		want(t, "half an hour later", say(m, t, "web"), "web: a/w stale")
 
+		want(t, "the status awaits the restore", fmt.Sprint(m.Status().AwaitsRestore), "true")
+
 		next.restore(9, set("x", "w", "web", ""))
 		time.Sleep(time.Second)
 		want(t, "restored", say(m, t, "web"), "web: x/w")
 		want(t, "its agent may still register it", say(m, t, "gone"), "gone: a/g stale")
 		time.Sleep(11 * time.Second)
 		want(t, "neither restored nor registered", say(m, t, "gone"), "absent")
+		time.Sleep(10 * time.Second) // the next sweep
+		want(t, "the status awaits the restore", fmt.Sprint(m.Status().AwaitsRestore), "false")
 		if n := replaced.Load(); n != 2 {
 			t.Errorf("Replaced was called %d times, want one call for the cluster and one for the restore", n)
 		}

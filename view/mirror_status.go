@@ -17,6 +17,8 @@ type MirrorStatus struct {
 	// Behind is the raft index that the servers must reach to catch up with the mirror. It is nonzero only while the servers have
 	// older data than the mirror even though they have a leader.
 	Behind uint64
+	// AwaitsRestore is set while the mirror keeps names of a former cluster, which the new one lacks.
+	AwaitsRestore bool
 }
 
 // Via identifies a server that forwards the names of another datacenter.
@@ -33,7 +35,7 @@ const unsharedFor = 15 * time.Second
 func (m *Mirror) Status() MirrorStatus {
 	fresh := m.freshness()
 	m.mu.Lock()
-	refused, behind := m.unserved, m.upstream.awaited.Index
+	refused, behind, kept := m.unserved, m.upstream.awaited.Index, m.restore.kept
 	if time.Since(m.unservedAt) >= unsharedFor {
 		refused = nil
 	}
@@ -54,7 +56,7 @@ func (m *Mirror) Status() MirrorStatus {
 	}
 	m.mu.Unlock()
 	st := MirrorStatus{State: m.judged(fresh, nil), Heard: fresh != State{Stale: true}, Refused: refused, Behind: behind}
-	st.InvalidToken, st.Unshared = invalid, unshared
+	st.InvalidToken, st.Unshared, st.AwaitsRestore = invalid, unshared, kept
 	// Require a heartbeat: a relay without an upstream server also accepts sessions, but ends them before the first heartbeat.
 	if held || (session != nil && session.beat.Load() != nil) {
 		st.Connected, st.Via, st.Lossy = true, session.via, session.detour.Lossy
