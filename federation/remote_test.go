@@ -198,7 +198,9 @@ func TestRemoteOutageKeepsOwnServer(t *testing.T) {
 		for _, s := range e.servers {
 			e.net.Cut(alone.host.Addr().String(), s.host.Addr().String())
 		}
-		if _, err := getIn(t.Context(), e.client, "dc2", rpc.Stale); err != nil || own() == first {
+		_, err := getIn(t.Context(), e.client, "dc2", rpc.Stale)
+		<-time.After(100 * time.Millisecond) // the client first lets the other server resolve its token
+		if err != nil || own() == first {
 			t.Errorf("with %s cut off, the client uses %s and gets %v", first, own(), err)
 		}
 	})

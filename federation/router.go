@@ -39,6 +39,8 @@ type Router struct {
 	probing    map[string]bool // node IDs with a ping in progress
 	newServers chan struct{}   // signals that unprobed is not empty
 
+	better chan Server // asks rebalance to move to a server; capacity 1
+
 	hub atomic.Bool // this datacenter is a hub: some remote server has Spoke set
 
 	callTimeout atomic.Int64 // current value of Config.CallTimeout
@@ -67,7 +69,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r := &Router{
 		cfg: cfg, deps: deps, push: names, shared: names.NewPool(cfg.Heartbeat),
 		pool: pool{own: cfg.Datacenter, dial: deps.Dial, conns: map[string]*remote.Conn{}},
-		sets: map[string]*serverSet{cfg.Datacenter: newServerSet(false)}, newServers: make(chan struct{}, 1), probing: map[string]bool{},
+		sets: map[string]*serverSet{cfg.Datacenter: newServerSet(false)}, better: make(chan Server, 1), newServers: make(chan struct{}, 1), probing: map[string]bool{},
 		relayHistory: relayHistory{
 			last: map[string]string{}, failed: map[string]map[string]time.Time{}, unfit: map[string]time.Time{}, denied: map[string]denial{},
 		},
@@ -324,7 +326,10 @@ func (r *Router) round(ctx context.Context, t *task) error {
 		began := time.Now()
 		if err = r.ask(ctx, set, sv, t); !t.retryable(err) {
 			if t.remote && i > 0 && !errors.Is(err, fault.NoRoute) && !errors.Is(err, fault.Unknown) {
-				set.prefer(sv.ID) // it reaches the datacenter that the servers before it did not
+				select {
+				case r.better <- sv: // it reaches the datacenter that the servers before it did not
+				default:
+				}
 			}
 			break
 		}
@@ -415,8 +420,10 @@ func (r *Router) rebalance() {
 			t.Stop()
 			return
 		case <-t.C:
+			r.move(r.ownServers().shuffled()...)
+		case sv := <-r.better:
+			r.move(sv)
 		}
-		r.move()
 	}
 }
 
@@ -427,11 +434,10 @@ func (r *Router) moveInterval() time.Duration {
 	return max(d, time.Duration(r.deps.ClusterSize())*time.Second/time.Duration(perSecond))
 }
 
-// move switches to a randomly chosen server. Calls stay on the current server until the new one
-// has answered a ping.
-func (r *Router) move() {
+// move switches to the first of some servers that answers a ping. Calls stay on the current server until then.
+func (r *Router) move(servers ...Server) {
 	set := r.ownServers()
-	for _, sv := range set.shuffled() {
+	for _, sv := range servers {
 		c, err := r.pool.get(sv)
 		if err != nil {
 			return
