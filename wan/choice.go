@@ -98,10 +98,29 @@ func (c choice) clashes(s clusterServer) bool {
 // nextRank returns a rank that wins over every choice made so far.
 func (c choice) nextRank() int64 { return max(time.Now().UnixMilli(), c.Rank+1, c.Restored+1) }
 
+// accept returns the choice after an operator has accepted the cluster of s.
+func (c choice) accept(s clusterServer) choice {
+	return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: c.nextRank(), Replaced: c.Cluster}
+}
+
+// outranks reports whether c wins over o. Two servers that switch to different copies of one cluster have the same rank, and then the
+// smaller cluster ID wins.
+func (c choice) outranks(o choice) bool {
+	return c.Rank > o.Rank || (c.Rank == o.Rank && c.Cluster < o.Cluster)
+}
+
+// next merges the choices that other servers announce, and then decides.
+func (c choice) next(servers []clusterServer, starting bool, announced ...announcement) choice {
+	for _, a := range announced {
+		c = c.adopt(a.choice)
+	}
+	return c.decide(servers, starting, announced...)
+}
+
 // adopt merges c with the choice that another server has announced, and returns the winning choice.
 func (c choice) adopt(other choice) choice {
 	switch {
-	case c.Rank != 0 && other.Rank <= c.Rank:
+	case c.Rank != 0 && !other.outranks(c):
 	case other.Cluster == c.Cluster:
 		c.Rank, c.Restored = other.Rank, max(c.Restored, other.Restored)
 	case other.Rank > max(c.Rank, -c.Rank, c.Restored): // other was made later than c
@@ -125,7 +144,7 @@ func (c choice) running(servers []clusterServer) bool {
 // decide chooses which cluster to use for a remote datacenter, given all servers that claim the datacenter's name. starting is set
 // shortly after startup, when c.Cluster may be running but not reached yet. During that time, a cluster restored from backup takes
 // over only if it runs on the same machines.
-func (c choice) decide(servers []clusterServer, starting bool) choice {
+func (c choice) decide(servers []clusterServer, starting bool, announced ...announcement) choice {
 	if c.Cluster == "" {
 		// Do not choose while any server runs release 0.2.0, or ran it when it was last seen: a file that release 0.3.0 or 0.4.0 has
 		// saved may list such a server. It announces no cluster ID, so the only announced ID could belong to another cluster with
@@ -145,7 +164,11 @@ func (c choice) decide(servers []clusterServer, starting bool) choice {
 		}
 		return c
 	}
-	restored := func(s clusterServer) bool { return c.isRestoredCopy(s) && (!starting || c.isRebuiltInPlace(s)) }
+	restored := func(s clusterServer) bool {
+		// Servers remember different clusters as replaced. If each avoided only its own, they would never agree.
+		replaced := slices.ContainsFunc(announced, func(a announcement) bool { return a.replaced == shortID(s.Cluster) })
+		return c.isRestoredCopy(s) && !replaced && (!starting || c.isRebuiltInPlace(s))
+	}
 	if s, ok := largest(servers, restored); ok {
 		// Lower the rank. This server may merely be cut off from the chosen cluster, so its choice must not override other servers'
 		// choices.

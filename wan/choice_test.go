@@ -17,3 +17,11 @@ func TestChoiceFieldNames(t *testing.T) {
 		t.Errorf("decoding %s: got InChosen %t and the error %v, want true", gossiped, r.InChosen, err)
 	}
 }
+
+func TestAnnouncementCarriesReplaced(t *testing.T) {
+	const id = "00000000-0000-4000-8000-000000000001"
+	sent := announcement{choice: choice{Cluster: id, Origin: id, Rank: 5}, datacenter: "dc2", replaced: "0000abcd"}
+	if got, ok := parseAnnouncement(sent.String()); !ok || !got.equal(sent.choice) || got.replaced != sent.replaced {
+		t.Errorf("parseAnnouncement(%q) = %#v, %t", sent, got, ok)
+	}
+}

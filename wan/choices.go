@@ -106,8 +106,12 @@ func (k *choices) setOwn(cluster string) {
 type announcement struct {
 	choice
 	datacenter string
-	clash      bool // servers of a duplicate cluster use the names of the chosen cluster's servers
+	clash      bool   // servers of a duplicate cluster use the names of the chosen cluster's servers
+	replaced   string // the shortID of the sender's Replaced; servers before 0.6.0 announce none
 }
+
+// shortID returns the end of a cluster ID. The tags have no room for a third whole ID.
+func shortID(cluster string) string { return cluster[max(0, len(cluster)-8):] }
 
 func (a announcement) String() string {
 	origin, clash := a.Origin, ""
@@ -118,8 +122,11 @@ func (a announcement) String() string {
 		clash = "clash"
 	}
 	fields := []string{a.datacenter, a.Cluster, origin, strconv.FormatInt(a.Rank, 36), clash}
-	if a.Restored != 0 {
+	if a.Restored != 0 || a.replaced != "" {
 		fields = append(fields, strconv.FormatInt(a.Restored, 36))
+	}
+	if a.replaced != "" {
+		fields = append(fields, a.replaced)
 	}
 	return strings.Join(fields, ",")
 }
@@ -131,12 +138,15 @@ func parseAnnouncement(entry string) (announcement, bool) {
 	}
 	const rankBits = 56 // leaves room to increment a rank without overflow
 	rank, err := strconv.ParseInt(f[3], 36, rankBits)
-	a := announcement{choice{Cluster: f[1], Origin: f[1], Rank: rank}, f[0], f[4] != ""}
+	a := announcement{choice{Cluster: f[1], Origin: f[1], Rank: rank}, f[0], f[4] != "", ""}
 	if gossip.ValidID(f[2]) {
 		a.Origin = f[2]
 	}
 	if err == nil && len(f) > 5 {
 		a.Restored, err = strconv.ParseInt(f[5], 36, rankBits)
+	}
+	if len(f) > 6 {
+		a.replaced = f[6]
 	}
 	return a, err == nil && rank != 0
 }
@@ -209,10 +219,7 @@ func (k *choices) update(now poolState) (changed bool) {
 		c, servers := k.chosen[dc], now.servers[dc]
 		all := slices.Concat(servers, excluded[dc])
 		if dc != k.own && len(all) > 0 {
-			for _, a := range now.announced[dc] {
-				c = c.adopt(a.choice)
-			}
-			c = c.decide(servers, now.starting)
+			c = c.next(servers, now.starting, now.announced[dc]...)
 		}
 		c = c.withServers(servers, now.left)
 		if dc != k.own && (now.removed(dc) || (c.Left && len(all) == 0)) {
@@ -255,9 +262,9 @@ func (k *choices) dispute(dc string, servers []clusterServer, announced []announ
 		}
 		return
 	}
-	entry := announcement{c, dc, slices.ContainsFunc(k.duplicates[dc], c.clashes)}.String()
+	entry := announcement{c, dc, slices.ContainsFunc(k.duplicates[dc], c.clashes), shortID(c.Replaced)}.String()
 	switch {
-	case slices.ContainsFunc(announced, func(a announcement) bool { return a.Cluster != c.Cluster && a.Rank < c.Rank }):
+	case slices.ContainsFunc(announced, func(a announcement) bool { return a.Cluster != c.Cluster && c.outranks(a.choice) }):
 		k.disputed = slices.Insert(k.disputed, 0, entry)
 	case slices.ContainsFunc(servers, c.duplicate):
 		k.disputed = append(k.disputed, entry)

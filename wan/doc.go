@@ -38,7 +38,8 @@
 //
 // Every other cluster with the datacenter's name is a duplicate. A duplicate's server can have these properties:
 //
-//   - It is a restored copy if its origin equals Cluster, Origin or Before, and its cluster is not Replaced.
+//   - It is a restored copy if its origin equals Cluster, Origin or Before, and its cluster is not Replaced. The server also
+//     does not switch to a cluster that another server announces as Replaced.
 //   - It is rebuilt in place if it has both the name and the gossip address of an entry in Servers. A server that is reachable only
 //     through a federation link has a placeholder address, which never counts as the same address.
 //   - It clashes if it has the name or the node ID of an entry in Servers, but not that entry's address.
@@ -77,12 +78,12 @@
 //
 // # Agreement between servers
 //
-// A server announces Cluster, Origin, Rank and Restored in a gossip tag while it knows a server of a duplicate, or while another
+// A server announces Cluster, Origin, Rank, Restored and Replaced in a gossip tag while it knows a server of a duplicate, or while another
 // server announces a different cluster with a lower rank. The servers of a branch announce nothing. Announcements count only if
 // they come from a live server outside the datacenter that they concern. A server merges each one by the first rule that matches
 // (choice.adopt), whether or not it can reach the announced cluster:
 //
-//  1. The announced rank is lower than the server's own, or equal. The server keeps its choice, so a tie is not resolved. A server
+//  1. The announced rank is lower than the server's own, or is equal without a smaller cluster ID. The server keeps its choice. A server
 //     that has never chosen has no rank, and skips this rule.
 //  2. The announced cluster is the chosen one. The server takes the higher rank and the later Restored.
 //  3. The announced rank is greater than both the absolute value of Rank and Restored, so it is a replacement that was made after

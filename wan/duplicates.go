@@ -336,7 +336,7 @@ func (p *Pool) AcceptCluster(dc string) (string, error) {
 			`stop all but one, and repeat the command when "consul federation status" lists only that one`,
 			dc, s.Name, s.Addr.Addr(), duplicates[i].Name, duplicates[i].Addr.Addr())
 	}
-	k.put(dc, choice{Cluster: s.Cluster, Origin: s.origin(), Rank: was.nextRank(), Replaced: was.Cluster})
+	k.put(dc, was.accept(s))
 	k.mu.Unlock()
 	p.deps.Logger.Warn("an operator accepted another cluster for a datacenter",
 		zap.String("datacenter", dc), zap.String("cluster", s.Cluster), zap.String("replaced", was.Cluster))
