@@ -63,6 +63,10 @@ func (s *Ops) revokingNode(ctx context.Context, id *identity.State, in *rpc.Revo
 		// This is a repeated command, perhaps because the revocation closed the first connection. Return the same warnings.
 		all := slices.Collect(id.Ledger.Machines())
 		return trust.Of(backend.Keep(all, func(m *trust.Machine) bool { return m.Site == id.Self.Site && strings.EqualFold(m.Name, in.Node) })...), nil
+	case len(machines) == 0 && id.Ledger.Rebuild.Epoch > 0:
+		return nil, fault.Newf(fault.NotFound, `datacenter %s has no enrolled machine %.140q: see "consul machines", or give its -datacenter. `+
+			`If it was enrolled after the snapshot of the rebuild, revoke it when it returns, or lock it out with "consul tls ca replace"`,
+			s.Config.Datacenter, in.Node)
 	case len(machines) == 0:
 		return nil, fault.Newf(fault.NotFound, `datacenter %s has no enrolled machine %.140q: see "consul machines", or give its -datacenter; `+
 			"a certificate from a file cannot be revoked while its CA is trusted", s.Config.Datacenter, in.Node)

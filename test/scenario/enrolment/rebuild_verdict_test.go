@@ -91,3 +91,18 @@ func TestRebuildUnderFormerName(t *testing.T) {
 		})
 	}
 }
+
+// TestNewRootLocksOutUnlistedClient follows the advice for a client agent that is newer than the snapshot, and is off.
+func TestNewRootLocksOutUnlistedClient(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		snapshot := saveSnapshot(f, "fra1")
+		f.Enrol("c", trust.Client, "fra")
+		f.Down("c", "fra1")
+		rebuild(f, rebuilding{key: "new", snapshot: snapshot, force: true})
+		f.WantNode("new", "new", "fra")
+		_, err := f.Request("new", f.Root, "PUT /v1/enrolment/revoke", `{"Node": "c"}`)
+		f.WantRefusal(err, "consul tls ca replace")
+		f.Insist("new", "PUT /v1/enrolment/replace-root", "")
+		testify(f, "c", "new", enroll.ReachesNone)
+	})
+}
