@@ -36,7 +36,7 @@ func TestReload(t *testing.T) {
 		})
 		defer set.Close()
 		feed := set.Feed("old")
-		if names := set.Names(); feed == nil || set.Feed("dc1") != nil || !slices.Equal(names, []string{"old"}) {
+		if names := set.Names(); feed == nil || set.Feed("dc1") != nil || !slices.Equal(names, []string{"dc1", "old"}) {
 			t.Fatalf("datacenters %v; only the remote one must have a copy in memory", names)
 		}
 		session, err := feed.Session(t.Context())

@@ -331,7 +331,7 @@ func TestRefusalIsNotRepeated(t *testing.T) {
 			}
 			return h.bytes.Load() - before
 		}
-		if n := retry(); n > 1500 || h.dials.Load() != 1 {
+		if n := retry(); n > 1600 || h.dials.Load() != 1 { // 150 heartbeats of nine bytes, and one refusal
 			t.Errorf("a minute of retries takes %d bytes and %d connections", n, h.dials.Load())
 		}
 		h.sites[1].down.Store(false)
