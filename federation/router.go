@@ -333,7 +333,10 @@ func (r *Router) round(ctx context.Context, t *task) error {
 			}
 			break
 		}
-		if rest := others[i+1:]; len(rest) > 1 && !t.blocking && remote.Lost(err) && time.Since(began) >= firstTry {
+		// A slow failure is a sign of a partition. The server may have waited for a leader that is cut off, or the call may have
+		// joined another call's dial.
+		slow := time.Since(began) >= firstTry/2 && (remote.Lost(err) || !t.remote)
+		if rest := others[i+1:]; len(rest) > 1 && !t.blocking && slow {
 			r.answeringFirst(ctx, set, rest)
 		}
 	}

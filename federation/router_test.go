@@ -484,3 +484,23 @@ func TestSeveralSilentServers(t *testing.T) {
 		})
 	}
 }
+
+// TestSharedDialToSilentServer begins a write while another one is dialing, so that its own attempt fails after less than a second.
+func TestSharedDialToSilentServer(t *testing.T) {
+	for range 20 {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 5)
+			defer c.close(t)
+			for i := 1; i < 5; i++ {
+				c.net.Isolate(addr(i))
+			}
+			start := time.Now()
+			impatient, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			defer cancel()
+			_, _ = doPut(impatient, c.client) // its dial goes on
+			if _, err := doPut(t.Context(), c.client); err != nil || time.Since(start) > 1200*time.Millisecond {
+				t.Errorf("the second write ends with %v after %v, want it to wait for one silent server at most", err, time.Since(start))
+			}
+		})
+	}
+}
