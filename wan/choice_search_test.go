@@ -78,7 +78,7 @@ func step(c choice, pool []clusterServer, starting bool, heard ...chooser) choos
 	for _, o := range heard {
 		if o.Cluster != "" {
 			chosen := choice{Cluster: o.Cluster, Origin: o.Origin, Rank: o.Rank, Restored: o.Restored}
-			announced = append(announced, announcement{choice: chosen, replaced: o.Replaced})
+			announced = append(announced, announcement{choice: chosen, replaced: shortID(o.Replaced)})
 		}
 	}
 	c = c.next(pool, starting, announced...).withServers(pool, func(string) bool { return false })

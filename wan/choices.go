@@ -1,6 +1,7 @@
 package wan
 
 import (
+	"hash/crc32"
 	"maps"
 	"slices"
 	"strconv"
@@ -110,8 +111,13 @@ type announcement struct {
 	replaced   string // the shortID of the sender's Replaced; servers before 0.6.0 announce none
 }
 
-// shortID returns the end of a cluster ID. The tags have no room for a third whole ID.
-func shortID(cluster string) string { return cluster[max(0, len(cluster)-8):] }
+// shortID returns a checksum of a cluster ID, or "" for no cluster. The tags have no room for a third whole ID.
+func shortID(cluster string) string {
+	if cluster == "" {
+		return ""
+	}
+	return strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(cluster))), 36)
+}
 
 func (a announcement) String() string {
 	origin, clash := a.Origin, ""
