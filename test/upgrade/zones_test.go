@@ -23,9 +23,10 @@ func (m *upgradeMesh) checkZones(when string) {
 	for _, a := range m.agents() {
 		a.awaitName(t, name+".", when)
 	}
+	bodies := map[string]string{http.MethodPut: `{"Zone":"corp.example"}`}
 	for _, method := range []string{http.MethodPut, http.MethodDelete} {
 		harness.Eventually(t, method+" of a TSIG key "+when, func(ctx context.Context) error {
-			_, errWrite := primary.Call(ctx, method, "/v1/dns/keys/dhcp", `{"Zone":"corp.example"}`) // fails when it is repeated
+			_, errWrite := primary.Call(ctx, method, "/v1/dns/keys/dhcp", bodies[method]) // fails when it is repeated
 			keys, err := m.far.Call(ctx, http.MethodGet, "/v1/dns/keys", "")
 			if err != nil || strings.Contains(keys, "dhcp") != (method == http.MethodPut) {
 				return fmt.Errorf("dc2 has the keys %s (%v); the write returned %v", keys, err, errWrite)
