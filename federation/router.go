@@ -69,7 +69,8 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r := &Router{
 		cfg: cfg, deps: deps, push: names, shared: names.NewPool(cfg.Heartbeat),
 		pool: pool{own: cfg.Datacenter, dial: deps.Dial, conns: map[string]*remote.Conn{}},
-		sets: map[string]*serverSet{cfg.Datacenter: newServerSet(false)}, better: make(chan Server, 1), newServers: make(chan struct{}, 1), probing: map[string]bool{},
+		sets: map[string]*serverSet{cfg.Datacenter: newServerSet(false)}, better: make(chan Server, 1),
+		newServers: make(chan struct{}, 1), probing: map[string]bool{},
 		relayHistory: relayHistory{
 			last: map[string]string{}, failed: map[string]map[string]time.Time{}, unfit: map[string]time.Time{}, denied: map[string]denial{},
 		},

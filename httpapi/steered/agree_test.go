@@ -157,7 +157,8 @@ func (w *world) check() (kinds []string) {
 		}
 		return e, shares
 	}
-	z := authdns.New(authdns.Options{Settings: cfg.Settings, Agent: agent, Datacenters: roster.Of(datacenters()...), Random: w.rand.Uint64}, w.lab, rand.Shuffle)
+	z := authdns.New(authdns.Options{Settings: cfg.Settings, Agent: agent, Datacenters: roster.Of(datacenters()...), Random: w.rand.Uint64},
+		w.lab, rand.Shuffle)
 	srv := z.Answer(t.Context(), z.Parse(name), dns.TypeSRV)
 	e, explained := explain("SRV")
 	survey := w.h.Survey(t.Context(), SurveyRequest{Service: "web", Datacenter: "dc1"})
