@@ -56,7 +56,8 @@ type extra struct {
 	code    *trust.Code // nil if the invitation has failed
 	refusal error
 
-	invitedIn, revokedIn int // rounds; revoked is set when the revocation is acknowledged
+	missedBackup         bool // its site was rebuilt from a snapshot that is older than its enrolment
+	invitedIn, revokedIn int  // rounds; revoked is set when the revocation is acknowledged
 }
 
 // cancellation is an unused invitation that the operator cancels.
@@ -232,7 +233,7 @@ func (w *world) replaceRoot() {
 // looks once a second, until the result is called.
 func (w *world) confirmClaims() (stop func()) {
 	var ordered bool
-	w.change(func() { ordered, w.enrolment.rootOrdered = w.enrolment.rootOrdered, false })
+	w.change(func() { ordered = w.enrolment.rootOrdered })
 	machines := w.active()
 	for _, x := range w.runningExtras() {
 		machines = append(machines, x.machine)
@@ -277,6 +278,7 @@ func (w *world) prepareEnrolment() {
 			return err
 		})
 	}
+	w.change(func() { w.enrolment.rootOrdered = false })
 	w.enrolment.before, w.enrolment.rootReplaced, w.enrolment.tokensReplaced = map[*machine]*trust.Identity{}, false, false
 	for _, m := range w.active() {
 		w.enrolment.before[m] = w.identityOf(m)

@@ -29,8 +29,7 @@ func (w *world) settleEnrolment() {
 			w.await(func() error { return w.tryEnrolment(w.t.Context(), x, commandLimit) })
 		}
 		if x.revokedIn > 0 && !x.revoked {
-			w.insist("revoke", w.servers(x.DC)[0], revocationOf(x))
-			x.revoked = true
+			w.revokeAgain(x)
 		}
 		if x.enrolled != nil && !x.revoked {
 			w.joinMovedServer(x)

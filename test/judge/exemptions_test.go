@@ -38,6 +38,12 @@ func TestExemptions(t *testing.T) {
 			return w.outlastsRound("replication of " + either(inside, "DNS zones", "tokens") + " from dc1 fails")
 		},
 		model.LostWrite: func(w *world, inside bool) bool { return lacks(w, entry{exempt: inside}) },
+		model.NewerClient: func(w *world, inside bool) bool {
+			return w.mayBeUnrecorded(&extra{role: trust.Client, missedBackup: inside}, errors.New("run consul tls ca replace"))
+		},
+		model.NewerSite: func(w *world, inside bool) bool {
+			return w.mayDenySite(&extra{invitedIn: -1}, false) || w.mayDenySite(new(extra), !inside)
+		},
 		model.NoDNSToken: func(w *world, inside bool) bool {
 			now := setup{token: either(inside, "", sharedToken)}
 			unasked, forwards := !w.judges(&machine{token: now.token}, name), w.judgeOutside(true, recursorIP, now, &now) == ""

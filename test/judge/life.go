@@ -129,6 +129,7 @@ func (w *world) replaceAllServers() {
 	for _, m := range w.servers(w.focus) {
 		w.replaceServer(m)
 	}
+	defer w.confirmClaims()()
 	w.by(Return, w.now()+poolLimit, w.allHaveReturned)
 	for _, m := range w.where(func(m *machine) bool { return m.DC != w.focus == m.Server && w.random.IntN(2) == 0 }) {
 		w.shutDown(m)()

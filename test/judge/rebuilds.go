@@ -172,6 +172,7 @@ func (w *world) followGuideAfterRebuild(first *machine, moved bool) {
 	w.insist("acl token update", first, put(mayManageACLs, path, token))
 	w.by(Return, w.now()+recoveryLimit, func() error { return w.catalogHas(first) })
 	w.change(func() { first.unlisted = false })
+	w.checkSitesNotDenied(first)
 
 	for _, m := range w.dialers() {
 		if moved && first.DC == w.layout.Hub {
@@ -182,6 +183,7 @@ func (w *world) followGuideAfterRebuild(first *machine, moved bool) {
 		if x.DC != first.DC || x.enrolled == nil {
 			continue
 		}
+		x.missedBackup = x.invitedIn == w.rounds
 		if x.revokedIn == w.rounds {
 			x.revoked = false // the round's end repeats the command
 		}

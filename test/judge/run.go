@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/internal/sleep"
 	"consul.internal/test/judge/model"
 	"consul.internal/test/memnet"
 )
@@ -44,7 +43,7 @@ func Run(t *testing.T, opts Options) Result {
 	var w *world
 	left := inFakeTime(t, func(t *testing.T) {
 		w = newWorld(t, opts, opts.Dir)
-		defer reportProgress(opts.Progress)()
+		defer w.reportProgress(opts.Progress)()
 		defer w.close()
 		var running sync.WaitGroup
 		running.Go(w.run) // a goroutine of its own, which abort can end
@@ -65,11 +64,11 @@ func Run(t *testing.T, opts Options) Result {
 }
 
 // reportProgress calls report once a second until stop is called.
-func reportProgress(report func()) (stop func()) {
+func (w *world) reportProgress(report func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var reporting sync.WaitGroup
 	reporting.Go(func() {
-		for sleep.For(ctx, time.Second) {
+		for w.rest(ctx, time.Second) {
 			report()
 		}
 	})

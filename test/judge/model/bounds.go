@@ -42,8 +42,7 @@ const (
 	// reviveLimit is how long the leader may take to see that a failed agent answers again. R5 has no
 	// figure: the agent gets staleLimit to find a server, and the leader as much to probe it.
 	reviveLimit = 2 * staleLimit
-	// buryLimit is how long the leader may take to mark a silent agent. A frozen agent is left to the
-	// gossip pool, which needs 3 s, and the leader then probes it for a second.
+	// buryLimit is how long the leader may take to mark a dead machine, by the stated limit of R5.
 	buryLimit = 6 * time.Second
 	// syncLimit is how long an agent may take to tell the leader that a TTL has expired.
 	syncLimit = time.Second

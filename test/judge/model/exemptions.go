@@ -17,6 +17,8 @@ const (
 	DatacenterGone    Exemption = "a datacenter has left or was removed"
 	EmptiedName       Exemption = "a name has lost its instances"
 	ExecutionByLeader Exemption = "an execution over HTTP needs a leader"
+	FrozenMachine     Exemption = "a frozen machine's kernel answers"
+	LateCommit        Exemption = "a new leader commits a former \"alive\""
 	LaterState        Exemption = "a later state after a repair"
 	Leaving           Exemption = "an agent leaves"
 	MovedServer       Exemption = "a moved server is unknown"
@@ -45,6 +47,8 @@ const (
 	GlobalTokenAtBranch Exemption = "a global token at a branch"
 	LastingFault        Exemption = "the status shows a lasting fault"
 	LostWrite           Exemption = "a write was lost with its last disk"
+	NewerClient         Exemption = "a client agent is newer than a snapshot"
+	NewerSite           Exemption = "a site is newer than a snapshot"
 	NoDNSToken          Exemption = "an agent has no DNS token"
 	NoZoneList          Exemption = "an agent has never had the zones"
 	PartlyUndone        Exemption = "a partial restore has undone a write"
@@ -57,6 +61,8 @@ const (
 const (
 	// restartLimit is how long the leader waits for an agent that has announced its restart.
 	restartLimit = 10 * time.Second
+	// frozenLimit is how long the leader may take to mark a frozen machine whose kernel still answers.
+	frozenLimit = 15 * time.Second
 	// recoveryLimit is the time in which the cluster recovers from a fault or a command (G11). It is also the longest pause between
 	// two attempts to join.
 	recoveryLimit = 30 * time.Second
@@ -119,6 +125,14 @@ func AnswerExemptions() []Terms {
 		Name: ExecutionByLeader, Limit: catchUp,
 		Condition: "An execution over HTTP fails without a leader. The limit begins when the agent reaches one.",
 		Permit:    "G2 holds for DNS. docs/reference/api.md: the default consistency needs a leader.",
+	}, {
+		Name: FrozenMachine, Limit: frozenLimit,
+		Condition: "A frozen agent on a running machine is in the answers for longer than a dead one.",
+		Permit:    "The stated limit of R5.",
+	}, {
+		Name: LateCommit, Limit: buryLimit,
+		Condition: "An unchecked instance returns at an election, while an agent of its datacenter does not answer.",
+		Permit:    "The stated limit of R5: the node stays until the new leader has probed it.",
 	}, {
 		Name: LaterState, Until: "MaxStale has passed since the repair",
 		Condition: "A name is answered beyond MaxStale after a repair, which may have led to a server with a later state.",
@@ -228,6 +242,14 @@ func RunExemptions() []Terms {
 		Name: LostWrite, Until: "the round ends",
 		Condition: "An acknowledged write is gone with all disks of its datacenter, and no other datacenter had copied it.",
 		Permit:    "G5 covers the loss of a minority.",
+	}, {
+		Name: NewerClient, Until: "the operator has replaced the root, which must lock the machine out",
+		Condition: "A rebuilt site refuses to revoke a client agent that its snapshot lacks, and names consul tls ca replace.",
+		Permit:    "The stated limit of revocation.",
+	}, {
+		Name: NewerSite, Until: "the site has connected, which the end of the round demands",
+		Condition: "A rebuilt server denies a site that its snapshot lacks, and of which no other site has told it.",
+		Permit:    "The stated limit of R1.",
 	}, {
 		Name: NoDNSToken, Until: "the agent has a token",
 		Condition: "An agent without a DNS token is not asked for the cluster's names, and may send private names to the recursors.",

@@ -43,6 +43,15 @@ func exemptionPairs() map[Exemption][]pair {
 		m := &s.last().Machines[client]
 		m.OldSecret, m.Accepted = true, [Datacenters]bool{valid, valid, valid}
 	}
+	// returnsAt elects a leader at 40 s without the client agent, whose expired instance returns and is answered.
+	returnsAt := func(s *story, returned, answered float64) {
+		s.Reports = map[netip.Addr][]time.Duration{ip(dc1, 1): {second(20)}}
+		s.cut(30, client)
+		s.last().Machines[s1].Leads = false
+		s.cut(40, client)
+		s.has(returned, dc1, "web", 1)
+		s.says(answered, local, ip(dc1, 1)).Agent = s1
+	}
 	limited := func(s *story, seconds Seconds) {
 		s.steers(0, dc2, "a+", &Policy{MaxStale: &seconds})
 		s.answers(40, steered, "21")
@@ -77,6 +86,15 @@ func exemptionPairs() map[Exemption][]pair {
 			s.cut(40)
 			s.says(x, &Name{Text: "execute", HTTP: true, Targets: targets[1:2]}).Failed = true
 		}}},
+		FrozenMachine: {{47, 48, func(s *story, x float64) {
+			m := deadClient(s)
+			m.Up, m.Frozen = true, true
+			s.says(x, app, ip(dc1, 101), ip(dc1, 102)).Agent = s1
+		}}},
+		LateCommit: {
+			{48, 49, func(s *story, x float64) { returnsAt(s, 40, x) }},
+			{40, 41, func(s *story, x float64) { returnsAt(s, x, 42) }},
+		},
 		LaterState: {{56, 54, func(s *story, x float64) {
 			limited(s, 5)
 			s.cut(50, client)

@@ -36,7 +36,7 @@ func (t *trial) liveness() *Violation {
 		}
 		switch {
 		case holds(c.presence, contrary, since, t.Done):
-			if !answered || !t.restored(x.DC, since) {
+			if !answered || (!t.restored(x.DC, since) && !t.awaitsGossip(c, since)) {
 				return t.wrong(R5, what, agent.Name)
 			}
 		case holds(c.strictPresence, contrary, since, t.Done):
@@ -61,11 +61,40 @@ func (t *trial) returnedUnchecked(x *target, addr netip.Addr, reports []time.Dur
 		}
 		present := slices.Contains(sp.value, addr)
 		if present && absent {
-			return !t.restored(x.DC, max(expired, t.Asked-recoveryLimit))
+			return !t.restored(x.DC, max(expired, t.Asked-recoveryLimit)) && !t.committedLate(x, addr)
 		}
 		absent = !present
 	}
 	return false
+}
+
+// awaitsGossip reports whether the leader may still be waiting for the pool's verdict on an agent that was frozen since a time.
+func (t *trial) awaitsGossip(c *circumstances, since time.Duration) bool {
+	return t.exempt(FrozenMachine, !holds(c.hung, false, since, t.Done) && !holds(c.presence, dead, t.Asked-fresh-frozenLimit, t.Done))
+}
+
+// committedLate reports whether addr has returned with the entries that a new leader has inherited, and that leader may still be probing.
+func (t *trial) committedLate(x *target, addr netip.Addr) bool {
+	spans := x.history.between(t.Asked-fresh-buryLimit, t.Done)
+	for i := len(spans) - 1; i > 0; i-- {
+		if at := spans[i].from; slices.Contains(spans[i].value, addr) && !slices.Contains(spans[i-1].value, addr) {
+			return t.exempt(LateCommit, t.electsBesideSilent(x.DC, at))
+		}
+	}
+	return false
+}
+
+// electsBesideSilent reports whether a datacenter gets a new leader at about a time, while one of its agents may not answer.
+func (t *trial) electsBesideSilent(dc Datacenter, at time.Duration) bool {
+	var elects, silent bool
+	for a, agent := range t.Agents {
+		if c := &t.agents[a]; agent.DC == dc {
+			leads := c.leads.at(at + sceneGap)
+			elects = elects || (leads.value && leads.from >= at-transit)
+			silent = silent || c.presence.at(at+transit).value != alive
+		}
+	}
+	return elects && silent
 }
 
 // restored reports whether a backup has replaced a catalog between a time and the answer. A backup has

@@ -42,6 +42,7 @@ type circumstances struct {
 	atHome     series[bool]              // the token is valid in the own datacenter
 	asleep     series[bool]
 	crashed    series[bool]
+	hung       series[bool] // the agent is frozen, and its machine runs
 	node       series[string]
 	server     bool
 	starts     series[int]
@@ -50,6 +51,7 @@ type circumstances struct {
 	calls      series[Set]
 	presence   series[presence]
 
+	leads       series[bool] // Machine.Leads
 	knowsLeader series[bool] // Machine.HasLeader
 
 	// These have the exemptions that change reach and presence, and what presence would be without them.
@@ -66,8 +68,8 @@ func survey(r *Record) []circumstances {
 		c.hasServers, c.hasLeader, c.accepted = newSeries[bool](), newSeries[bool](), newSeries[bool]()
 		c.starts, c.resets, c.presence, c.primary = newSeries[int](), newSeries[int](), newSeries[presence](), newSeries[reach]()
 		c.asleep, c.crashed, c.node = newSeries[bool](), newSeries[bool](), newSeries[string]()
-		c.blank, c.calls = newSeries[int](), newSeries[Set]()
-		c.presenceExcuses, c.strictPresence = newSeries[excuses](), newSeries[presence]()
+		c.blank, c.calls, c.hung = newSeries[int](), newSeries[Set](), newSeries[bool]()
+		c.presenceExcuses, c.strictPresence, c.leads = newSeries[excuses](), newSeries[presence](), newSeries[bool]()
 		c.server, c.knowsLeader, c.atHome = r.Agents[a].Server, newSeries[bool](), newSeries[bool]()
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
@@ -97,6 +99,8 @@ func survey(r *Record) []circumstances {
 			c.accepted.put(scene.At, !slices.Contains(m.Accepted[:r.datacenters()], false), equal)
 			c.atHome.put(scene.At, m.Accepted[r.Agents[a].DC], equal)
 			c.asleep.put(scene.At, m.Asleep, equal)
+			c.hung.put(scene.At, m.Frozen && !m.Asleep, equal)
+			c.leads.put(scene.At, m.Leads, equal)
 			c.crashed.put(scene.At, m.Crashed, equal)
 			c.node.put(scene.At, m.Node, equal)
 			c.resets.put(scene.At, m.Resets, equal)
