@@ -127,13 +127,23 @@ func (f *branchFilter) importSuspect(msg []byte) []byte {
 }
 
 // importIntent filters a serf join or leave message. It clears the prune flag of a leave message.
+//
+// A leave of a member outside the branch goes to that member alone. Its refutation corrects a branch that has applied a leave from
+// before the member's restart; see leaving.go.
 func (f *branchFilter) importIntent(msg []byte) []byte {
 	var in intent
-	if !decode(msg[1:], &in) || !f.reserve(in.Node) {
+	if !decode(msg[1:], &in) {
 		return nil
 	}
 	in.LTime = min(in.LTime, f.latestTimes().members)
-	return append([]byte{wireUser}, pack(msg[0], in)...)
+	clean := append([]byte{wireUser}, pack(msg[0], in)...)
+	if f.reserve(in.Node) {
+		return clean
+	}
+	if msg[0] == msgLeave {
+		f.tellAlone(in.Node, clean)
+	}
+	return nil
 }
 
 // importState reduces a state exchange to the branch's own members.

@@ -94,9 +94,15 @@ func (f *branchFilter) importPing(from Neighbor, msg []byte) []byte {
 // To prevent that, the incarnation is limited to the Unix time. The limit must keep growing, because one branch could drive a member
 // beyond a fixed limit, and so keep the other branches from challenging it.
 func (f *branchFilter) challenge(name string, incarnation uint32) {
-	m, _ := f.member(name)
-	if m.status == StatusAlive && int64(incarnation) <= time.Now().Unix() && f.challengeDue(name) {
-		f.send(m.addr, pack(wireSuspect, suspectMessage{incarnation, name, f.datacenter}))
+	if int64(incarnation) <= time.Now().Unix() {
+		f.tellAlone(name, pack(wireSuspect, suspectMessage{incarnation, name, f.datacenter}))
+	}
+}
+
+// tellAlone sends a live member a message about itself, at most once in challengePause.
+func (f *branchFilter) tellAlone(name string, msg []byte) {
+	if m, _ := f.member(name); m.status == StatusAlive && f.challengeDue(name) {
+		f.send(m.addr, msg)
 	}
 }
 

@@ -110,7 +110,7 @@ func (h *hubLab) forgeries() [][]byte {
 		pack(wireSuspect, suspectMessage{1, "a.shop", "n1"}), pack(wireSuspect, suspectMessage{1, "stranger", "a.shop"}),
 		pack(wireAck, ackMessage{}), pack(wireAck, ackMessage{SeqNo: 1}), pack(wireNack, ackMessage{SeqNo: 1}),
 		pack(wireIndirectPing, pingMessage{Node: "stranger", Target: []byte{10, 9, 9, 9}, Port: 53}),
-		serfMessage(msgLeave, intent{5, "n1"}), serfMessage(msgJoin, intent{5, "n1"}),
+		serfMessage(msgLeave, intent{5, "stranger"}), serfMessage(msgJoin, intent{5, "n1"}),
 	}
 	for _, tag := range []string{
 		"dc=dc1", "role=node", "id=" + id(1), "reach=a.example:1", "via=", "via=dc2", "via=dc1,kiosk", "level=7", "chosen=x", "rc_tm=1s",
@@ -214,6 +214,14 @@ func TestBranchSuspicionReachesOnlyTheSuspect(t *testing.T) {
 		h.wantSent("a dead member", h.n1, challenge)
 		exchange(memberlist.StateAlive, pack(tagMagic, map[string]string{tagStart: "1"}))
 		h.wantSent("an earlier run", h.n1, challenge)
+	})
+}
+
+func TestBranchLeaveReachesOnlyItsMember(t *testing.T) {
+	withHub(t, func(h *hubLab) {
+		prune := serfMessage(msgLeave, map[string]any{"LTime": maxLeap, "Node": "n1", "Prune": true})
+		h.want("the packet", h.in(prune, prune), nil)
+		h.wantSent("two leaves", h.n1, serfMessage(msgLeave, intent{h.latestTimes().members, "n1"}))
 	})
 }
 
