@@ -116,6 +116,8 @@ type RaftDemoteRequest struct {
 type RaftDemoteReply struct {
 	Granted bool
 	Reason  string // why the request was refused; shown to operators
+	// Applied is the leader's index when it grants the request. Leaders before 0.6.0 send none.
+	Applied uint64 `cbor:",omitempty"`
 }
 
 // RaftHistoryRequest carries the caller's own history, so that one call lets both servers notice a fork.

@@ -38,7 +38,7 @@ func newComparer(s *Store) *checkpoint.Comparer {
 // refetchState discards this server's state and fetches it again from the other servers. Meanwhile
 // the feed keeps serving the old state, so that DNS queries are still answered.
 func (s *Store) refetchState(index uint64) error {
-	err := s.resignVote(s.ClusterID(), "the state of this server differs from that of the others")
+	_, err := s.resignVote(s.ClusterID(), "the state of this server differs from that of the others", func() {})
 	if err == nil {
 		on := s.node.Load().deps
 		on.hideUntil = index

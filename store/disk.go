@@ -71,11 +71,10 @@ func (d *disk) open(ctx context.Context) (r replayResult, err error) {
 		return r, err
 	}
 	d.state.HoldFeed() // there are no readers yet, and one batch at the end is much faster
-	r, err = d.replay(ctx, known)
-	d.state.ReleaseFeed()
-	if err != nil {
-		return r, err
+	if r, err = d.replay(ctx, known); err != nil {
+		return r, err // Store.refetch decides whether the views get what could be read
 	}
+	d.state.ReleaseFeed()
 	r.lineage = d.joinLineage(r.lineage, r.resumeAt.snap)
 	return r, nil
 }

@@ -254,7 +254,7 @@ func (s *Store) Ready(ctx context.Context) error {
 		case <-tick.C:
 			n := s.node.Load()
 			follows := n != nil && s.LeaderAddr() != "" && n.State() == raft.Follower
-			if follows && n.CommitIndex() > 0 && n.AppliedIndex() >= n.CommitIndex() {
+			if follows && n.CommitIndex() > 0 && n.AppliedIndex() >= n.CommitIndex() && !s.fsm.HoldsFeed() {
 				s.leadership.once.Do(func() {
 					s.state.History().Reset() // the history gave the missed changes the current time, which is wrong
 					close(s.leadership.caughtUp)

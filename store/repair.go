@@ -1,12 +1,14 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -62,18 +64,21 @@ func (m savedMembers) others(self string) int {
 	return n
 }
 
+// refetch replaces the damaged data. What could be read is older than this server's earlier answers, so the views get it only if the
+// repair cannot begin at once (G2). Otherwise they wait for the leader's state.
 func (s *Store) refetch(f raftDeps, cluster string) error {
 	if err := s.disk.closeLog(); err != nil {
 		s.logger.Warn("could not close the damaged raft log; the repair goes on and deletes it",
 			zap.String("directory", s.disk.dir), zap.Error(err))
 	}
-	if err := s.resignVote(cluster, "this server's data are damaged"); err != nil {
+	applied, err := s.resignVote(cluster, "this server's data are damaged", sync.OnceFunc(s.state.ReleaseFeed))
+	if err != nil {
 		return err
 	}
 	if err := s.disk.wipe(); err != nil {
 		return fmt.Errorf("could not delete the damaged raft data of this server: %w", err)
 	}
-	f.hideUntil = s.Index() // meanwhile, views keep serving what could be read
+	f.hideUntil = cmp.Or(applied, s.Index())
 	if err := s.rejoinAsNew(f); err != nil {
 		return err
 	}
@@ -85,8 +90,8 @@ func (s *Store) refetch(f raftDeps, cluster string) error {
 }
 
 // resignVote asks the leader to demote this server to a non-voter, retrying until the leader agrees.
-// The second argument is the reason to log while waiting.
-func (s *Store) resignVote(cluster, what string) error {
+// It returns RaftDemoteReply.Applied. After each failed attempt it calls delayed, and may log the reason what.
+func (s *Store) resignVote(cluster, what string, delayed func()) (uint64, error) {
 	in := &rpc.RaftDemoteRequest{ID: s.cfg.NodeID, Address: string(s.deps.Transport.LocalAddr()), ClusterID: cluster}
 	dir := ""
 	if s.disk != nil {
@@ -101,8 +106,9 @@ func (s *Store) resignVote(cluster, what string) error {
 		out, err := s.deps.Demote(ctx, in)
 		cancel()
 		if err == nil && out.Granted {
-			return nil
+			return out.Applied, nil
 		}
+		delayed()
 		if warning.Allow(demoteWarnInterval) {
 			why := ""
 			if err == nil {
@@ -116,7 +122,7 @@ func (s *Store) resignVote(cluster, what string) error {
 		select {
 		case <-time.After(demoteRetry):
 		case <-s.ctx.Done():
-			return s.ctx.Err()
+			return 0, s.ctx.Err()
 		}
 	}
 }
@@ -199,7 +205,7 @@ func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (
 				"two servers must not share a node ID", in.ID)
 	}
 	if !slices.ContainsFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == in.ID && sv.Suffrage == raft.Voter }) {
-		return &rpc.RaftDemoteReply{Granted: true}, nil // not a voter, so there is nothing to demote
+		return &rpc.RaftDemoteReply{Granted: true, Applied: m.s.Index()}, nil // not a voter, so there is nothing to demote
 	}
 	voters := 0
 	for _, sv := range servers {
@@ -226,5 +232,5 @@ func (m Members) DemoteDamaged(ctx context.Context, in *rpc.RaftDemoteRequest) (
 	if err := m.awaitChange(ctx, n, n.DemoteVoter(raft.ServerID(in.ID), 0, 0)); err != nil {
 		return nil, err
 	}
-	return &rpc.RaftDemoteReply{Granted: true}, nil
+	return &rpc.RaftDemoteReply{Granted: true, Applied: m.s.Index()}, nil
 }

@@ -31,8 +31,8 @@ type FSM struct {
 	// rewound is the callback set by OnRewind, or nil.
 	rewound func(first, last uint64)
 
-	feedHeldUntil uint64 // index at which to release the feed; 0 if the feed is not held
-	stopped       error  // why the FSM has stopped
+	feedHeldUntil atomic.Uint64 // index at which to release the feed; 0 if the feed is not held
+	stopped       error         // why the FSM has stopped
 	applied       atomic.Uint64
 	progress      progress
 }
@@ -88,15 +88,18 @@ func (f *FSM) Reset() error {
 // must not be called while raft is running.
 func (f *FSM) HoldFeed(index uint64) {
 	f.state.HoldFeed()
-	f.feedHeldUntil = index
+	f.feedHeldUntil.Store(index)
 }
+
+// HoldsFeed reports whether the feed still waits for the index of HoldFeed.
+func (f *FSM) HoldsFeed() bool { return f.feedHeldUntil.Load() > 0 }
 
 // releaseFeed resumes the feed once the index passed to HoldFeed is reached. It runs on raft's
 // goroutine.
 func (f *FSM) releaseFeed() {
-	if f.feedHeldUntil > 0 && f.applied.Load() >= f.feedHeldUntil {
-		f.feedHeldUntil = 0
+	if until := f.feedHeldUntil.Load(); until > 0 && f.applied.Load() >= until {
 		f.state.ReleaseFeed()
+		f.feedHeldUntil.Store(0)
 	}
 }
 
