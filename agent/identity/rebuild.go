@@ -106,7 +106,7 @@ func (k *Keeper) answerInquiry(ctx context.Context, peer *trust.Machine) *enroll
 // rebuildPoll collects what the machines say about a pending rebuild.
 // One machine's report is not enough, because a machine that was off may know only servers that have been replaced since.
 type rebuildPoll struct {
-	objected atomic.Bool // a former server has answered, which the leader may not know yet
+	objector atomic.Pointer[trust.Machine] // its exchange has found a former server, which the leader may not know yet
 
 	mu    sync.Mutex
 	began time.Time       // when the first machine has reached no former server
@@ -173,11 +173,18 @@ func (k *Keeper) reachesFormer(ctx context.Context, r trust.Rebuild) bool {
 	return slices.ContainsFunc(found, func(o FoundServer) bool { return o.Epoch < r.Epoch })
 }
 
+// repeatObjection passes on an objection that the leader has missed. The objecting machine has a live site, and need not ask again.
+func (k *Keeper) repeatObjection(ctx context.Context) {
+	if peer := k.poll.objector.Load(); peer != nil && k.State().Ledger.Rebuild.State == trust.Pending {
+		k.propose(ctx, peer, trust.Void)
+	}
+}
+
 // propose asks the leader to end a pending rebuild, and adopts the outcome. After an error, the next exchange proposes again.
 func (k *Keeper) propose(ctx context.Context, peer *trust.Machine, state trust.RebuildState) {
 	if state == trust.Void {
-		k.poll.objected.Store(true)
-	} else if k.poll.objected.Load() {
+		k.poll.objector.Store(peer)
+	} else if k.poll.objector.Load() != nil {
 		state = trust.Void
 	}
 	s := k.State()

@@ -81,6 +81,7 @@ func (k *Keeper) keepOwnSite(ctx context.Context) {
 			_, _, _ = k.exchange(ctx, self.Site.Datacenter) // exchange logs the error
 		} else if k.deps.HasLeader() {
 			k.noteExchange(self.Site.Datacenter, nil)
+			k.repeatObjection(ctx)
 			if k.deps.AheadOfLeader() { // a site that only dials out tells its news to one server, and the leader cannot ask it
 				_, _, _ = k.exchange(ctx, self.Site.Datacenter) // the next round tries another peer
 			}

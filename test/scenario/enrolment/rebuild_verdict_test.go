@@ -22,25 +22,41 @@ func TestVoidRebuildStaysVoid(t *testing.T) {
 		rebuild(f, rebuilding{key: "new1", snapshot: snapshot})
 		f.Enrol("new2", trust.Server, "fra")
 		f.Net.Cut(f.Nodes["new1"].IP, f.Nodes["new2"].IP)
-		testify(f, "c", "new1", enroll.ReachesFormer)
-		testify(f, "c", "new2", enroll.ReachesNone)
+		testify(f, "c", "new1", enroll.ReachesFormer, "was cancelled")
+		testify(f, "c", "new2", enroll.ReachesNone, "is still checking")
 		f.Net.HealAll()
 		wantRebuild(f, "new1", trust.Void)
 		wantRebuild(f, "new2", trust.Void)
 	})
 }
 
+// TestObjectionReachesLeaderLater lets only a follower hear an objection, while it is cut off.
+func TestObjectionReachesLeaderLater(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("c", trust.Client, "fra")
+		snapshot := saveSnapshot(f, "fra1")
+		f.Down("c", "fra1")
+		rebuild(f, rebuilding{key: "new1", snapshot: snapshot})
+		f.Enrol("new2", trust.Server, "fra")
+		cutFrom(f, "new1", "new2")
+		testify(f, "c", "new2", enroll.ReachesFormer, "is still checking")
+		f.Consistently(10*time.Second, "the leader has not heard it", func() error {
+			return lab.Unless(f.Nodes["new1"].Identity().Ledger.Rebuild.State == trust.Pending, "the rebuild is decided")
+		})
+		f.Net.HealAll()
+		wantRebuild(f, "new1", trust.Void)
+	})
+}
+
 // testify tells a rebuilt server what a client agent has found, and wants a refusal.
-func testify(f *lab.Fleet, client, server string, w enroll.Witness) {
+func testify(f *lab.Fleet, client, server string, w enroll.Witness, refusal string) {
 	f.T.Helper()
 	own := harness.Good(f.Identity(client).Certificate())(f.T)
 	c := harness.Good(f.Net.Host("10.9.9.9").Dial(f.T.Context(), f.Nodes[server].IP+":8300"))(f.T)
 	_, err := enroll.Exchange(f.T.Context(), c, own, func([]*x509.Certificate) (*enroll.Offer, error) {
 		return &enroll.Offer{Witness: w}, nil
 	})
-	if err == nil {
-		f.T.Errorf("%s has given its ledger to %s", server, client)
-	}
+	f.WantRefusal(err, refusal)
 }
 
 // TestPendingRebuildKeepsLiveClient has a dead client agent, so the rebuild stays pending for the whole time of objections.
@@ -103,6 +119,6 @@ func TestNewRootLocksOutUnlistedClient(t *testing.T) {
 		_, err := f.Request("new", f.Root, "PUT /v1/enrolment/revoke", `{"Node": "c"}`)
 		f.WantRefusal(err, "consul tls ca replace")
 		f.Insist("new", "PUT /v1/enrolment/replace-root", "")
-		testify(f, "c", "new", enroll.ReachesNone)
+		testify(f, "c", "new", enroll.ReachesNone, "from a replaced root")
 	})
 }
