@@ -23,6 +23,8 @@ type Filter struct {
 	Token      func() string // returns the DNS token
 	Authorizer Authorizer
 	Saved      *Store // nil unless this server asks the primary datacenter for the DNS token
+	// MayBeUnblocked reports whether a token is blocked in a state that has not caught up since the start. It is needed with Saved.
+	MayBeUnblocked func(secret string) bool
 	// Refused logs that a datacenter refuses the token, and returns the error for DNS clients.
 	Refused func(datacenter string, err error) error
 	// Answers and Transfers install a new filter for DNS answers and for zone transfers. They receive an error if no filter could
@@ -36,7 +38,10 @@ type Filter struct {
 // Apply filters DNS answers and zone transfers by the token's current permissions. Only DNS answers can fall back to the
 // permissions in f.Saved.
 func (f *Filter) Apply(ctx context.Context) {
-	secret := f.Token()
+	secret, saved := f.Token(), f.Saved
+	if saved != nil && f.MayBeUnblocked(secret) { // the rest of the log may lift the block, which must not erase the saved rights
+		saved = nil
+	}
 	filter, err := f.Authorizer.NameFilter(ctx, secret)
 	if errors.Is(err, fault.Denied) {
 		err = f.Refused(f.Datacenter, view.ErrNoToken)
@@ -48,7 +53,7 @@ func (f *Filter) Apply(ctx context.Context) {
 		return
 	}
 	if secret == f.Token() { // if the token has changed meanwhile, a later call applies the new token
-		f.Answers(f.Saved.fallBack(f.Authorizer, secret, filter, err))
+		f.Answers(saved.fallBack(f.Authorizer, secret, filter, err))
 		f.Transfers(filter, err)
 		f.applied = &secret
 	}

@@ -171,8 +171,8 @@ func TestBlockedDNSToken(t *testing.T) {
 		b.Expect("blocked", "2c1", "web.service.dc1", "SERVFAIL")
 		b.wants("2c1", b.admin, "DELETE /v1/acl/block/"+b.victim.AccessorID, http.StatusOK, "true")
 		b.Eventually(35*time.Second, "unblocked", b.Answers("2s1 2c1", "web.service", "NOERROR 10.2.0.1"))
-		time.Sleep(2 * time.Second) // the server saves its commit index, so that it does not restart with the block
 
+		// The commit index is not on disk yet, so the server starts with the block.
 		b.Down("2s1")
 		b.Up("2s1")
 		b.Eventually(15*time.Second, "with saved rights",
