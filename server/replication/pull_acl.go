@@ -1,10 +1,13 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
@@ -13,7 +16,6 @@ import (
 	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
-	"github.com/hashicorp/go-memdb"
 )
 
 // aclReplicationStatus tracks ACL replication progress while this server is the leader.
@@ -126,12 +128,13 @@ func (s *puller) pullRoles(ctx context.Context, index uint64) (uint64, error) {
 		func(a, b *acl.Role) bool { return string(a.Hash) == string(b.Hash) })
 	put = freeNames(have, put, func(r *acl.Role) string { return r.ID }, func(r *acl.Role) *string { return &r.Name },
 		func(r *acl.Role) *acl.Role { c := *r; c.Hash = nil; return &c })
-	s.waitForLinks(ctx, func(now state.ACLs) bool {
-		return !slices.ContainsFunc(put, func(r *acl.Role) bool { return hasMissingLink(now, r.Policies, nil) })
+	put, postponed := awaitLinks(ctx, s, put, func(now state.ACLs, r *acl.Role) (missing, stored bool) {
+		return hasMissingLink(now, r.Policies, nil), now.FindRole(r.ID) != nil
 	})
-	return out.Index, writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Role, gone []string) {
+	err = writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Role, gone []string) {
 		c.Roles, c.DeleteRoles = put, gone
 	})
+	return out.Index, cmp.Or(err, postponed)
 }
 
 // pullTokens copies global tokens; local ones stay in their datacenter. It fails if the
@@ -155,27 +158,41 @@ func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
 	_, have := s.acls().Tokens()
 	put, gone := diff(global(have), want, func(t *acl.Token) string { return t.AccessorID },
 		func(a, b *acl.Token) bool { return string(a.Hash) == string(b.Hash) && a.SecretID == b.SecretID })
-	s.waitForLinks(ctx, func(now state.ACLs) bool {
-		return !slices.ContainsFunc(put, func(t *acl.Token) bool { return hasMissingLink(now, t.Policies, t.Roles) })
+	put, postponed := awaitLinks(ctx, s, put, func(now state.ACLs, t *acl.Token) (missing, stored bool) {
+		return hasMissingLink(now, t.Policies, t.Roles), now.Token(t.AccessorID) != nil
 	})
-	return out.Index, writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Token, gone []string) {
+	err = writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Token, gone []string) {
 		c.Tokens, c.DeleteTokens = put, gone
 	})
+	return out.Index, cmp.Or(err, postponed)
 }
 
-// linkWait bounds the wait for linked policies and roles. They normally replicate at about the
-// same time, but never arrive if the primary has deleted them.
+// linkWait bounds the wait for linked policies and roles. They normally replicate at about the same time.
 const linkWait = time.Second
 
-// waitForLinks waits up to linkWait for complete to report that the linked policies and roles have arrived. Without the wait, a
-// token replicated ahead of its policies would briefly be denied access.
-func (s *puller) waitForLinks(ctx context.Context, complete func(state.ACLs) bool) {
+var errMissingLinks = fault.Newf(fault.Unavailable, "some new ones wait for their policies or roles: check the replication of those")
+
+// awaitLinks waits up to linkWait for the policies and roles that the objects link to, and returns the objects to write.
+//
+// A token without its policies would get NXDOMAIN for every name. A new object with a missing link is therefore left out, and the error
+// is errMissingLinks. A change of a stored object is never left out, because it may take rights away (G12).
+func awaitLinks[T any](ctx context.Context, s *puller, put []T, examine func(state.ACLs, T) (missing, stored bool)) ([]T, error) {
 	ctx, cancel := context.WithTimeout(ctx, linkWait)
 	defer cancel()
 	for {
 		ws := memdb.NewWatchSet()
-		if complete(s.Store.State().ACLs(ws)) || ws.WatchCtx(ctx) != nil {
-			return
+		now, complete := s.Store.State().ACLs(ws), true
+		due := backend.Keep(put, func(object T) bool {
+			missing, stored := examine(now, object)
+			complete = complete && !missing
+			return stored || !missing
+		})
+		switch {
+		case !complete && ws.WatchCtx(ctx) == nil:
+		case len(due) < len(put):
+			return due, errMissingLinks
+		default:
+			return put, nil
 		}
 	}
 }

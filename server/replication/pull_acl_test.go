@@ -2,6 +2,7 @@ package replication_test
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -68,5 +69,56 @@ func TestSwappedNames(t *testing.T) {
 		if out.LastSuccess.Before(out.LastError) {
 			t.Errorf("it says %+v", out)
 		}
+	})
+}
+
+// withoutPolicies is a primary datacenter whose list of policies can fail.
+type withoutPolicies struct{ servertest.CutCaller }
+
+func (c *withoutPolicies) Call(ctx context.Context, method string, in, out any) error {
+	if method == rpc.ACLPolicyList.Name {
+		return c.CutCaller.Call(ctx, method, in, out)
+	}
+	return c.Caller.Call(ctx, method, in, out)
+}
+
+// TestTokenAwaitsItsPolicy checks that no token is copied without its rights, and that a deletion does not wait for that (G12).
+func TestTokenAwaitsItsPolicy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		guarded := backend.ACL{
+			Enabled: true, InitialManagement: servertest.Master, TokenReplication: true, ReplicationToken: func() string { return servertest.Master },
+		}
+		primary, _ := servertest.OpenAs(t, true, time.Second, func(c *backend.Config, _ *server.Deps) { c.ACL = guarded })
+		primary.ACLs.BootstrapACL(t.Context())
+		link := &withoutPolicies{servertest.CutCaller{Caller: primary}}
+		copied, st := servertest.OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+			c.ACL, c.Datacenter, c.PrimaryDatacenter, d.Remote = guarded, "dc2", "dc1", link
+		})
+		var replicating sync.WaitGroup
+		defer replicating.Wait()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		replicating.Go(func() { copied.Replicator.Replicate(ctx) })
+		root := servertest.Writing(servertest.Master)
+		create := func(name string) *acl.Token {
+			links := []acl.Link{{ID: servertest.Policy(t, primary, name, `service_prefix "" { policy = "read" }`).ID}}
+			return servertest.Do(t, primary, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: root, Set: acl.Token{Policies: links}}).Token
+		}
+		want := func(token *acl.Token, stored bool, after time.Duration) {
+			t.Helper()
+			<-time.After(after)
+			if got := st.State().ACLs(nil).TokenBySecret(token.SecretID) != nil; got != stored {
+				t.Fatalf("after %v, the token with %v is stored: %t, want %t", after, token.Policies, got, stored)
+			}
+		}
+		early := create("early")
+		want(early, true, time.Second)
+		link.Down.Store(true)
+		late := create("late")
+		want(late, false, time.Minute)
+		servertest.Do(t, primary, rpc.ACLTokenDelete, &rpc.ACLDeleteRequest{ACLWrite: root, ID: early.AccessorID})
+		want(early, false, 7*time.Second)
+		link.Down.Store(false)
+		want(late, true, time.Minute)
 	})
 }
