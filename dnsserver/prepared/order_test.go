@@ -2,8 +2,11 @@ package prepared
 
 import (
 	"context"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
+
+	"go.uber.org/zap"
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
@@ -60,4 +63,27 @@ func TestPositionsOrderResults(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestEmptyResultOutlivesRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, path := new(replica), filepath.Join(t.TempDir(), "queries")
+		// restartAndAsk returns the result of a new process whose server is at an index.
+		restartAndAsk := func(node string, index uint64) authdns.Result {
+			q := &Servers{Views: newSession{}, Caller: r, Token: func() string { return "" }, AsksPrimary: func() bool { return false }}
+			cache := q.NewCache()
+			defer cache.Close()
+			harness.Must(t, cache.Open(t.Context(), path, "", zap.NewNop()))
+			r.has(node, query.Position{Cluster: "a", Index: index}, false)
+			return harness.Good(cache.Execute(t.Context(), authdns.PreparedQuery{Name: "db"}))(t)
+		}
+		restartAndAsk("removed", 80)
+		restartAndAsk("", 90)
+		if got := restartAndAsk("removed", 80); len(got.Instances) > 0 || !got.Stale {
+			t.Errorf("from a lagging server: got %+v, want a stale, empty result", got)
+		}
+		if got := restartAndAsk("next", 95); len(got.Instances) != 1 {
+			t.Errorf("from a later state: got %+v, want its instance", got)
+		}
+	})
 }

@@ -40,6 +40,20 @@ type savedResult struct {
 	Answer     Answer `cbor:"a"`
 	// Confirmed is Answer.Confirmed in Unix milliseconds, or 0. It keeps a lagging server from replacing the result.
 	Confirmed int64 `cbor:"c,omitempty"`
+	// Emptied holds the tombstones, in a record without a name. Releases before 0.6.0 thus never serve them as results.
+	Emptied []savedResult `cbor:"e,omitempty"`
+}
+
+func (c *Cache) saved(k key, a Answer) savedResult {
+	confirmed := max(0, c.cfg.Clock.Wall(a.Confirmed).UnixMilli())
+	return savedResult{Datacenter: k.datacenter, Name: k.name, Owner: c.owner, Answer: a, Confirmed: confirmed}
+}
+
+func (c *Cache) loaded(s savedResult) (key, Answer) {
+	if s.Confirmed > 0 {
+		s.Answer.Confirmed = c.cfg.Clock.FromWall(time.UnixMilli(s.Confirmed))
+	}
+	return key{s.Datacenter, s.Name}, s.Answer
 }
 
 // Timing of cache file writes.
@@ -66,10 +80,13 @@ func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) err
 			c.markDirty() // removes the result from the file
 			continue
 		}
-		if at := list[i].Confirmed; at > 0 {
-			list[i].Answer.Confirmed = c.cfg.Clock.FromWall(time.UnixMilli(at))
+		for _, tombstone := range list[i].Emptied {
+			k, a := c.loaded(tombstone)
+			c.emptied[k] = a
 		}
-		c.set(key{list[i].Datacenter, list[i].Name}, list[i].Answer)
+		if list[i].Name != "" {
+			c.set(c.loaded(list[i]))
+		}
 	}
 	c.mu.Unlock()
 	c.wg.Go(func() { c.save(path, log) })
@@ -127,7 +144,16 @@ func (c *Cache) write(path string) error {
 	all := make([]savedResult, 0, len(c.entries))
 	for el := c.lru.Front(); el != nil; el = el.Next() {
 		e := el.Value.(*entry)
-		all = append(all, savedResult{e.datacenter, e.name, c.owner, e.answer, max(0, c.cfg.Clock.Wall(e.answer.Confirmed).UnixMilli())})
+		all = append(all, c.saved(e.key, e.answer))
+	}
+	tombstones := savedResult{Owner: c.owner}
+	for k, a := range c.emptied {
+		if a.Index > 0 { // a refusal has no position
+			tombstones.Emptied = append(tombstones.Emptied, c.saved(k, a))
+		}
+	}
+	if len(tombstones.Emptied) > 0 {
+		all = append(all, tombstones)
 	}
 	c.mu.Unlock()
 	raw, err := cbor.Marshal(all)
