@@ -128,7 +128,7 @@ func (q *query) leave(zones *dnszone.List, name string) {
 
 func (z *Zone) isDatacenter(ctx context.Context, label string) bool {
 	same := func(dc string) bool { return catalog.EqualFold(dc, label) }
-	return same(z.opt.Datacenter) || (z.opt.Datacenters != nil && slices.ContainsFunc(z.opt.Datacenters(ctx).Known, same))
+	return same(z.opt.Datacenter) || (z.opt.Datacenters != nil && slices.ContainsFunc(z.opt.Datacenters(ctx).All(), same))
 }
 
 func (q *query) findIn(listed dnszone.ListEntry, name string) (*zoneMatch, error) {
