@@ -129,7 +129,7 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		asOf = later(asOf, old.confirmed())
 	}
 	now := cmp.Or(en.actual, old).next(complete, session, asOf)
-	if now.lacks(old) && m.restore.mustKeep(en) {
+	if (now.lacks(old) && m.restore.mustKeep(en)) || m.restore.awaitsZone(en, now) {
 		en.actual = now
 		m.keep(en)
 		return nil, nil

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/dnszone"
 )
 
 const (
@@ -33,6 +34,7 @@ type restoreWindow struct {
 	seen     time.Time // the latest time at which an event was current
 	loaded   Position  // the latest position among the names that were loaded at the start
 	until    time.Time // when to stop serving names inherited from a previous cluster
+	restored time.Time // when the mirror saw the restore; zero without one
 	kept     bool      // whether any entry from a previous cluster is being served
 
 	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token
@@ -54,12 +56,12 @@ func (w *restoreWindow) note(t Position) (changed, replaced bool) {
 		return false, false
 	}
 	replaced = w.position != Position{}
-	w.position, w.until = t, time.Now().Add(restoreWait)
+	w.position, w.until, w.restored = t, time.Now().Add(restoreWait), time.Time{}
 	switch {
 	case t.Epoch == changefeed.EpochAccepted:
 		w.until = time.Now()
 	case t.Epoch > 0:
-		w.until = time.Now().Add(resyncWait)
+		w.until, w.restored = time.Now().Add(resyncWait), time.Now()
 	}
 	return true, replaced
 }
@@ -101,6 +103,16 @@ func (v *value) lacks(old *value) bool {
 // comes from a replaced cluster whose data the new cluster may still restore.
 func (w *restoreWindow) mustKeep(e *entry) bool {
 	return w.inherited(e) && w.isOpen()
+}
+
+// awaitsZone reports whether the mirror must keep a former cluster's DNS zone e, because the restored cluster has the earlier version
+// actual. A restored primary raises its serials, so that version is the copy in a secondary's snapshot, which replication will replace.
+func (w *restoreWindow) awaitsZone(e *entry, actual *value) bool {
+	if actual == nil || zoneOf(actual.document) == nil || !w.inherited(e) || time.Since(w.restored) >= restoreWait {
+		return false
+	}
+	kept := zoneOf(e.value.Load().document)
+	return kept != nil && dnszone.Later(kept.Serial, actual.document.Zone.Serial)
 }
 
 // noteAccepted records that a cluster has accepted the token. Like awaitsToken it needs no lock, so the mirrors of other
@@ -185,7 +197,9 @@ func (m *Mirror) sweepKept(now time.Time) {
 	}
 	m.restore.kept = false
 	for _, e := range m.entries {
-		if m.restore.inherited(e) && e.subscribed.Load() {
+		if m.restore.awaitsZone(e, e.actual) {
+			m.restore.kept = true
+		} else if m.restore.inherited(e) && e.subscribed.Load() {
 			m.restore.kept = true // keep sweeping until the server answers
 			m.upstream.resubscribe(e)
 		}
