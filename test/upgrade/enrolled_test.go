@@ -77,6 +77,7 @@ type upgradeEnrolled struct {
 type enrolledMachine struct {
 	harness.Agent
 	datacenter string
+	learned    []string // the names that it has answered
 }
 
 // startFormerEnrolled follows the order of docs/guides/enrolment.md, in which the branches come before the further servers.
@@ -100,7 +101,8 @@ func startFormerEnrolled(t *testing.T, former string) *upgradeEnrolled {
 // setUp runs "consul init" or "consul enroll" on a new machine, and starts its agent.
 func (u *upgradeEnrolled) setUp(name, datacenter, binary string, args ...string) {
 	u.t.Helper()
-	m := &enrolledMachine{harness.Agent{Binary: binary, Addr: harness.Loopback(u.t), Dir: filepath.Join(u.t.TempDir(), name)}, datacenter}
+	m := &enrolledMachine{datacenter: datacenter}
+	m.Agent = harness.Agent{Binary: binary, Addr: harness.Loopback(u.t), Dir: filepath.Join(u.t.TempDir(), name)}
 	u.machines[name] = m
 	_, err := u.command(u.t.Context(), name, append(args, "-dir="+m.Dir, "-node="+name, "-bind="+m.Addr)...)
 	harness.Must(u.t, err)
@@ -172,9 +174,12 @@ func (u *upgradeEnrolled) lead(name string) {
 	})
 }
 
-// restart starts a machine's agent again with a binary, and checks the federation.
+// restart starts a machine's agent again with a binary, and checks the federation. All agents must keep answering meanwhile.
 func (u *upgradeEnrolled) restart(name, binary string) {
 	u.t.Helper()
+	for at, m := range u.machines {
+		defer keepAsking(u.t, at, m.Addr, at == name, m.learned...)()
+	}
 	m := u.machines[name]
 	harness.Must(u.t, m.Cmd.Process.Signal(os.Interrupt))
 	_ = m.Cmd.Wait() // an interrupted server ends with status 1
@@ -217,6 +222,8 @@ func (u *upgradeEnrolled) check(after string) {
 		for _, name := range names {
 			u.wantAddress(at, name, addr)
 		}
+		m.learned = names
+		wantMistypedDenied(u.t, at, m.Addr)
 		u.wantAddress("fra2", at+".node."+m.datacenter+".consul.", m.Addr)
 	}
 }

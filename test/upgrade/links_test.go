@@ -85,6 +85,9 @@ func startFormerLinks(t *testing.T, former, dnsRules string) *upgradeLinks {
 func (u *upgradeLinks) upgrade(dc string) {
 	u.t.Log("upgrading", dc)
 	s, newer := u.servers[dc], harness.Binary(u.t)
+	for at, other := range map[string]string{"west": "east", "east": "west"} {
+		defer keepAsking(u.t, at, u.servers[at].Addr, at == dc, "web.service."+other+".consul.")()
+	}
 	interrupt(u.t, s.Process)
 	s.Process = lab.Spawn(u.t, newer, s.Addr, s.Dir, s.args...)
 	s.AwaitLeader(u.t)
@@ -93,6 +96,9 @@ func (u *upgradeLinks) upgrade(dc string) {
 // check checks the WAN pool, and the names and calls between the branches in both directions.
 func (u *upgradeLinks) check(path condition.Path) {
 	u.checkMembers()
+	for dc, s := range u.servers {
+		wantMistypedDenied(u.t, dc, s.Addr)
+	}
 	west, east := u.servers["west"], u.servers["east"]
 	for _, pair := range [][2]*linkedServer{{west, east}, {east, west}} {
 		from, to := pair[0], pair[1]
