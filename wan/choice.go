@@ -98,6 +98,9 @@ func (c choice) clashes(s clusterServer) bool {
 // nextRank returns a rank that wins over every choice made so far.
 func (c choice) nextRank() int64 { return max(time.Now().UnixMilli(), c.Rank+1, c.Restored+1) }
 
+// madeBefore reports whether c is older than a time, which may be zero.
+func (c choice) madeBefore(t time.Time) bool { return max(c.Rank, -c.Rank) < t.UnixMilli() }
+
 // accept returns the choice after an operator has accepted the cluster of s.
 func (c choice) accept(s clusterServer) choice {
 	return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: c.nextRank(), Replaced: c.Cluster}

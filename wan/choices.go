@@ -201,7 +201,8 @@ type poolState struct {
 	announced map[string][]announcement  // the other servers' choices, by datacenter
 	left      func(name string) bool
 	removed   func(dc string) bool
-	starting  bool // this server has just started, and may not have reached every chosen cluster
+	revoked   map[string]time.Time // when a site was last revoked, by datacenter
+	starting  bool                 // this server has just started, and may not have reached every chosen cluster
 }
 
 // update recomputes the chosen cluster of each datacenter, and reports whether the list of remote servers changes as a result.
@@ -224,6 +225,9 @@ func (k *choices) update(now poolState) (changed bool) {
 	for _, dc := range slices.Compact(names) {
 		c, servers := k.chosen[dc], now.servers[dc]
 		all := slices.Concat(servers, excluded[dc])
+		if dc != k.own && c.madeBefore(now.revoked[dc]) && !c.running(servers) { // this server may have missed the site's removal
+			c = c.end()
+		}
 		if dc != k.own && len(all) > 0 {
 			c = c.next(servers, now.starting, now.announced[dc]...)
 		}

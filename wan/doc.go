@@ -75,6 +75,7 @@
 // whether alive, failed or excluded. A duplicate that is present when the chosen cluster leaves thus still needs rule 3 or an
 // operator. An ended choice keeps nothing but a new rank. The next cluster is chosen by rule 1 and inherits that rank, so that it
 // overrides the choice of any server that missed the end.
+// A server that has missed the removal of a revoked site ends its choice when its ledger has the revocation.
 //
 // # Agreement between servers
 //

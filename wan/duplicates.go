@@ -38,6 +38,7 @@ func (p *Pool) updateChoices() error {
 	members := slices.DeleteFunc(p.Members(), func(m gossip.AgentMember) bool { return m.Server == nil || m.Status == gossip.StatusLeft })
 	now := poolState{
 		servers: map[string][]clusterServer{}, removed: p.removed.has, starting: time.Since(p.opened) < startupGrace,
+		revoked: p.siteRevocations(),
 		left: func(name string) bool {
 			r, _ := p.known.get(name)
 			return r.Left

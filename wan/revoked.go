@@ -3,6 +3,7 @@ package wan
 import (
 	"strconv"
 	"strings"
+	"time"
 
 	"consul.internal/gossip"
 	"consul.internal/model/trust"
@@ -30,4 +31,13 @@ func (p *Pool) ledgerChanged() (changed <-chan struct{}) {
 		_, changed = p.deps.Ledger()
 	}
 	return changed
+}
+
+// siteRevocations returns trust.Ledger.SiteRevocations, or nil on a server that is not enrolled.
+func (p *Pool) siteRevocations() map[string]time.Time {
+	if p.deps.Ledger == nil {
+		return nil
+	}
+	l, _ := p.deps.Ledger()
+	return l.SiteRevocations()
 }

@@ -3,6 +3,7 @@ package trust
 import (
 	"slices"
 	"strings"
+	"time"
 )
 
 // RevokedServers returns the WAN pool names of the revoked servers, sorted and in lower case. It leaves out a name that
@@ -59,4 +60,15 @@ func (l *Ledger) Refuses(s PoolServer) bool {
 		return *s.Epoch < epoch
 	}
 	return epoch > 0 && !recorded && !s.Alive // a live server may be newer than this ledger
+}
+
+// SiteRevocations returns for each datacenter name when a site of that name was last revoked.
+func (l *Ledger) SiteRevocations() map[string]time.Time {
+	latest := map[string]time.Time{}
+	for _, m := range l.Servers {
+		if at := l.RevokedSites[m.Site.ID]; at.After(latest[m.Site.Datacenter]) {
+			latest[m.Site.Datacenter] = at
+		}
+	}
+	return latest
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/gossip"
 	"consul.internal/httpapi/situation"
 	"consul.internal/model/trust"
 	"consul.internal/test/lab"
@@ -65,5 +66,26 @@ func TestNewSiteDeniesNoMissingBranch(t *testing.T) {
 		f.Enrol("ams1", trust.NewDatacenter, "ams")
 		f.Consistently(20*time.Second, "the branch is down", rcodeAt(f, "new ams1", "shop", dns.RcodeServerFailure))
 		f.Now("a mistyped name", rcodeAt(f, "new ams1", "shpo", dns.RcodeNameError))
+	})
+}
+
+// TestBranchFollowsSuccessorOfRevokedSite gives the name of a revoked site to a new one, while a branch is off.
+func TestBranchFollowsSuccessorOfRevokedSite(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Enrol("shop1", trust.NewBranch, "shop")
+		f.Settle()
+		f.Down("ams1", "shop1")
+		f.Retry("the hub misses ams", wanStatusIs(f, "ams1.ams", gossip.StatusFailed, "fra1"))
+		f.Insist("fra1", "PUT /v1/enrolment/revoke", `{"Site": "ams"}`)
+		f.Enrol("next", trust.NewDatacenter, "ams")
+		f.WantNode("fra1", "next", "ams")
+		f.Up("shop1")
+		well := lab.All(resolves(f, "shop1", "next.node.ams.consul.", "next"), wanIsWhole(f), func() error {
+			problems := f.Nodes["shop1"].Pools.Problems()
+			return lab.Unless(len(problems) == 0, "the branch reports %v", problems)
+		})
+		f.Eventually(lab.Recovery, "the branch has returned", well)
+		f.Consistently(15*time.Second, "afterwards", well)
 	})
 }
