@@ -116,6 +116,8 @@ type QueryExecuteReply struct {
 	// leader, whose result is right even below the request's Floor, as after all disks were put back. Release 0.5.0 sets neither.
 	Applied query.Position `cbor:",omitempty"`
 	Leads   bool           `cbor:",omitempty"`
+	// Remote is like Applied for the log of Datacenter, after a failover.
+	Remote query.Position `cbor:",omitempty"`
 	// Reasons says why each datacenter was used or skipped in a failover.
 	Reasons []steer.Reason `cbor:",omitempty"`
 	// Candidates is set if the request has Steers, and a traffic policy or a drain applies. The caller then picks instances from

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 )
 
 // State says how much is known about a target.
@@ -40,6 +41,8 @@ type Target struct {
 	Lost bool
 	// LastCurrent is when the datacenter was last confirmed. It ranks lost targets.
 	LastCurrent time.Time
+	// Position is how far the instances are up to date in their datacenter's log; optional.
+	Position query.Position
 }
 
 // Other is an instance that is unhealthy or drained.

@@ -21,9 +21,10 @@ var ErrNoRights = fault.Newf(fault.Unavailable,
 
 // State describes how up to date an answer is.
 type State struct {
-	Index uint64        // the answer reflects all changes up to this index
-	Stale bool          // the view has lost its source, so the answer may be outdated
-	Age   time.Duration // time since the answer was last confirmed
+	Index   uint64        // the answer reflects all changes up to this index
+	Cluster string        // the raft cluster of Index; only a Mirror sets it
+	Stale   bool          // the view has lost its source, so the answer may be outdated
+	Age     time.Duration // time since the answer was last confirmed
 	// Session identifies the session that keeps the answer current (see Validity), or is 0 if there
 	// is none.
 	Session uint64

@@ -62,7 +62,7 @@ func (v *value) state(now time.Time, limit time.Duration) State {
 	if !v.learned.IsZero() { // the wall clock may have been behind when the agent loaded v
 		age = max(age, time.Since(v.learned))
 	}
-	st := State{Index: v.position.Index, Age: age, Stale: age > limit}
+	st := State{Index: v.position.Index, Cluster: v.position.Cluster, Age: age, Stale: age > limit}
 	if v.session != nil {
 		st.Session, st.From = v.session.id, v.session.peer
 	}

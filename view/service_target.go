@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/query"
 	"consul.internal/steer"
 )
 
@@ -17,6 +18,7 @@ const maxFailovers = 32
 // datacenter or an unreadable name counts as having no instances, rather than as unknown.
 func (st State) Target(err error) steer.Target {
 	t := steer.Target{Age: st.Age, Lost: st.Lost, LastCurrent: st.LastCurrent}
+	t.Position = query.Position{Cluster: st.Cluster, Index: st.Index}
 	switch {
 	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied):
 	case err != nil:

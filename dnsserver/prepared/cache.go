@@ -24,8 +24,9 @@ type Answer struct {
 	// Cluster optionally identifies the raft cluster that computed the result; see
 	// Config.AwaitsRestore.
 	Cluster string `cbor:",omitempty"`
-	// Applied and Leads are the fields of rpc.QueryExecuteReply.
+	// Applied, Remote and Leads are the fields of rpc.QueryExecuteReply.
 	Applied query.Position `cbor:",omitempty"`
+	Remote  query.Position `cbor:",omitempty"`
 	Leads   bool           `cbor:"-"`
 	// Confirmed is when the instances were last known to be current, by Config.Clock.
 	Confirmed time.Time `cbor:"-"`
@@ -167,7 +168,8 @@ func (c *Cache) empty(k key, a Answer, err error) {
 		clear(c.emptied)
 	}
 	c.emptied[k] = Answer{
-		Result: authdns.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster, Applied: a.Applied,
+		Result: authdns.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster,
+		Applied: a.Applied, Remote: a.Remote,
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 // A result was last changed at its index, so every server that has applied that index has this result or a later one. For example, the
 // cache has a result with the index 90. A server that has applied 95 may replace it, and a server that has applied 80 may not.
 //
-// Positions say nothing about the instances of a failover, which come from another log, and servers before 0.6.0 send none. Such results
-// are ordered by their indexes and ages.
+// The instances of a failover come from another log, and have a second position there. Results from different datacenters, and from
+// servers before 0.6.0, are ordered by their indexes and ages.
 
 // floor returns the position that a server must have reached to replace the answer.
 func (a *Answer) floor() query.Position {
@@ -45,6 +45,9 @@ func (a *Answer) behind(cached *Answer) bool {
 	const slack = time.Second // reply latency makes the same data appear to differ in age
 	if a.predates(cached) {
 		return true
+	}
+	if a.Remote.Comparable(cached.Remote) {
+		return a.Stale && a.Remote.Before(cached.Remote)
 	}
 	if a.follows(cached) {
 		return false

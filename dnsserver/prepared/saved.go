@@ -223,7 +223,7 @@ func decode(data []byte) ([]savedResult, error) {
 // same reports whether two answers have the same index and the same instances, in any order. Comparing indexes is not enough: after
 // a failover, the index still belongs to the queried datacenter, while the instances come from another.
 func (a *Answer) same(o *Answer) bool {
-	sameVersion := a.Index != 0 && a.floor() == o.floor() && a.Datacenter == o.Datacenter
+	sameVersion := a.Index != 0 && a.floor() == o.floor() && a.Datacenter == o.Datacenter && a.Remote.Cluster == o.Remote.Cluster
 	if !sameVersion || len(a.Instances) != len(o.Instances) || !a.sameSites(o) {
 		return false
 	}

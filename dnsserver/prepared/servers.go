@@ -119,7 +119,7 @@ func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 		a.Cluster = q.Mirror.Cluster()
 	}
 	a.Candidates, a.Lagging = out.Candidates, out.Failovers == 0 && out.LastContact > steer.StaleAfter
-	a.Parent, a.Applied, a.Leads = out.Parent, out.Applied, out.Leads
+	a.Parent, a.Applied, a.Remote, a.Leads = out.Parent, out.Applied, out.Remote, out.Leads
 	a.TTL, a.HasTTL = out.DNS.Duration()
 	return a, nil
 }

@@ -87,7 +87,7 @@ func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 	}
 	if len(c.Used) > 0 {
 		used := c.Used[0]
-		out.Datacenter, out.Instances, out.DataAge = used.Datacenter, used.Instances, used.Age
+		out.Datacenter, out.Instances, out.DataAge, out.Remote = used.Datacenter, used.Instances, used.Age, used.Position
 		// n is 0 if the query fell back to drained local instances. In that case, leave Failovers at the number of all targets: a
 		// count of 0 would make agents watch the result as if it were purely local.
 		if n := slices.IndexFunc(c.Targets, func(t steer.Target) bool { return t.Datacenter == used.Datacenter }); n > 0 {
@@ -99,7 +99,7 @@ func describeFailover(c *steer.Choice, out *rpc.QueryExecuteReply) {
 		if t.State == steer.Unknown {
 			out.Unknown = append(out.Unknown, t.Datacenter)
 		} else {
-			out.Datacenter = t.Datacenter
+			out.Datacenter, out.Remote = t.Datacenter, t.Position
 		}
 	}
 }
@@ -189,6 +189,7 @@ func (s *Ops) targetByCall(ctx context.Context, dc string, q *query.Query, in *r
 	st.Age = out.LastContact
 	st.Stale = out.Stale || out.LastContact > steer.StaleAfter
 	t := st.Target(nil)
+	t.Position = out.Applied
 	site := steer.Site{Instances: out.Instances}
 	if out.Candidates != nil && len(out.Candidates.Sites) > 0 {
 		site = out.Candidates.Sites[0]

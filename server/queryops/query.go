@@ -317,6 +317,7 @@ func (s *Ops) ExecuteRemote(ctx context.Context, in *rpc.QueryRemoteRequest) (*r
 	}
 	out := new(rpc.QueryExecuteReply)
 	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		out.Applied = s.applied()
 		index, found := s.readLocal(ws, v, out, in.Query, in.Connect, "", false)
 		out.Instances, out.Candidates = query.Limited(out.Instances, in.Limit), nil
 		// Omit the traffic policy, because the caller applies its own. Omit the failing instances too: they only decide how much

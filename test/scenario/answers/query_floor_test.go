@@ -2,6 +2,7 @@ package answers_test
 
 import (
 	"testing"
+	"time"
 
 	"consul.internal/model/query"
 	"consul.internal/rpc"
@@ -26,5 +27,27 @@ func TestLeaderAnswersAboveFloor(t *testing.T) {
 				s.T.Errorf("below the floor, %s replies with %+v, want the leader's result at once", n.Key, got)
 			}
 		}
+	})
+}
+
+// TestFailoverResultNeverGoesBack moves a client agent to a server that has missed the last change of a lost datacenter by a moment.
+func TestFailoverResultNeverGoesBack(t *testing.T) {
+	t.Parallel()
+	lab.WithSites(t, "1s1 1s2 1s3 1c1 2s1", nil, func(s *lab.Sites) {
+		s.Prepare("1s1", "db", query.Service{Service: "db", Failover: query.Failover{Datacenters: []string{"dc2"}}})
+		s.Place("2s1", "db", "10.9.0.1")
+		s.Sever("1c1", "1s3")
+		s.Eventually(10*time.Second, "at first", s.Answers("1s1 1s2 1s3 1c1", "db.query", "NOERROR 10.9.0.1"))
+		s.Sever("1s3", "2")
+		s.Place("2s1", "db", "10.9.0.2")
+		s.Eventually(lab.Freshness, "after the change", s.Answers("1c1", "db.query", "NOERROR 10.9.0.2"))
+		s.Down("2s1")
+		s.Eventually(5*time.Second, "1s3 has missed it", s.Answers("1s3", "db.query", "NOERROR stale 10.9.0.1"))
+		s.Down("1c1")
+		s.Mend("1c1", "1s3")
+		s.Sever("1c1", "1s1")
+		s.Sever("1c1", "1s2")
+		s.Up("1c1")
+		s.Consistently(10*time.Second, "at 1s3", s.Answers("1c1", "db.query", "NOERROR stale 10.9.0.2"))
 	})
 }
