@@ -37,3 +37,11 @@ func (f *Feed) RefusedAgents() (nodes []string) {
 	}
 	return nodes
 }
+
+func (s *feedSession) Renew(from, to string) {
+	s.feed.mu.Lock()
+	defer s.feed.mu.Unlock()
+	for _, sub := range s.subscriptions {
+		sub.renew(from, to)
+	}
+}

@@ -101,3 +101,11 @@ func (r *Relay) Reauthorize(ctx context.Context) {
 		}
 	}
 }
+
+func (s *relaySession) Renew(from, to string) {
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	for _, sub := range s.subscriptions {
+		sub.renew(from, to)
+	}
+}

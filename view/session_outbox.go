@@ -25,6 +25,12 @@ func newSubscription(a Ask) subscription {
 	return subscription{subject: a.Subject, seq: a.Seq, secret: a.Secret, from: a.From, complete: a.Whole, sum: a.Sum}
 }
 
+func (s *subscription) renew(from, to string) {
+	if s.secret == from {
+		s.secret = to
+	}
+}
+
 func errInvalidSubject(s Subject) error {
 	return fault.Newf(fault.Invalid, "an agent subscribed to %.100q, which is not a valid service, node or address", s.String())
 }

@@ -17,6 +17,8 @@ type Subscriber interface {
 	// should retry once the session's wake function is called or the returned time, if nonzero,
 	// is reached.
 	Next(beat bool) (e Event, ok bool, again time.Time, err error)
+	// Renew moves the subscriptions with the secret from to the secret to, whose rights apply from the next change of the ACLs.
+	Renew(from, to string)
 	// Done returns a channel that is closed when the session ends.
 	Done() <-chan struct{}
 	// Refused returns why the server ended the session, or nil.

@@ -126,6 +126,18 @@ type subscriber struct {
 	gate *Gate
 	conn net.Conn
 	lent atomic.Bool // the latest subscription uses this server's token; a mirror has one token for all of them
+
+	secret atomic.Pointer[string] // the secret that was lent last
+}
+
+// lend returns this server's DNS token. A new root replaces its secret, and the branch cannot know that, so lend also moves the earlier
+// subscriptions to the present secret.
+func (s *subscriber) lend() string {
+	now := s.gate.DNSToken()
+	if former := s.secret.Swap(&now); former != nil && *former != now {
+		s.Renew(*former, now)
+	}
+	return now
 }
 
 func (s *subscriber) Send(a view.Ask) error {
@@ -133,7 +145,7 @@ func (s *subscriber) Send(a view.Ask) error {
 	lent := branch && a.Secret == ""
 	switch {
 	case lent:
-		a.Secret = s.gate.DNSToken()
+		a.Secret = s.lend()
 	case branch, s.gate.misusesAlias(s.conn, a.Secret):
 		a.Secret = acl.InvalidAlias
 	}
@@ -145,6 +157,9 @@ func (s *subscriber) Send(a view.Ask) error {
 
 // Next reports a refusal of the lent token as this server's failure, so that the branch keeps its cached names and tries another server.
 func (s *subscriber) Next(beat bool) (view.Event, bool, time.Time, error) {
+	if beat && s.lent.Load() {
+		s.lend()
+	}
 	e, ok, again, err := s.Subscriber.Next(beat)
 	if s.lent.Load() {
 		e = e.ForOtherToken()

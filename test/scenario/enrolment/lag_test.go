@@ -3,6 +3,7 @@ package enrolment_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -76,5 +77,29 @@ func TestClientWatchesServerThatMissesNewSecrets(t *testing.T) {
 			return hasSecrets(f, "c", want)()
 		})
 		f.WantWeb("c", "c", "fra")
+	})
+}
+
+// TestBranchOutlastsHubsSecret asks a branch for new names while the former secret of its hub's DNS token expires.
+func TestBranchOutlastsHubsSecret(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Enrol("shop1", trust.NewBranch, "shop")
+		f.Enrol("shop2", trust.Server, "shop")
+		f.WantWeb("shop1", "ams1", "ams")
+		f.Retry("shop2 votes", func() error {
+			peers := f.Nodes["shop1"].Store.Stats()["num_peers"]
+			return lab.Unless(peers == "1", "shop1 has %s peers", peers)
+		})
+		f.Down("shop2") // without a leader, the branch keeps its own secret, and so does not subscribe again
+		logs := f.Nodes["shop1"].Logs
+		logs.TakeAll()
+		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+		asked := 0
+		f.Consistently(15*time.Second, "after the new root", func() error {
+			asked++
+			got, refusals := f.Nodes["shop1"].Ask(fmt.Sprintf("new%d.service.ams", asked)), logs.FilterMessageSnippet("does not pass on").All()
+			return lab.Unless(got == "NXDOMAIN" && len(refusals) == 0, "got %s and the warnings %v, want only NXDOMAIN", got, refusals)
+		})
 	})
 }
