@@ -33,18 +33,28 @@ func (m *Mirror) keepHidden(e *Event) {
 	if !e.Filtered || known == nil || listOf(known.document) == nil || !m.lostToken() {
 		return
 	}
-	old, now := listOf(known.document), listOf(nextDocument(nil, e))
-	var all []dnszone.ListEntry
-	if now != nil {
-		all = slices.Concat(now.Zones, now.Forwarded)
-	}
-	for _, z := range slices.Concat(old.Zones, old.Forwarded) {
-		if closest, _ := now.Closest(z.Name); closest.Name != z.Name {
-			all = append(all, z)
-		}
-	}
-	if list := dnszone.NewList(all); list != nil {
-		list.Clients = now.ClientNetworks()
+	if list := withUnlisted(listOf(known.document), listOf(nextDocument(nil, e))); list != nil {
 		e.Changes = documentChanges(&changefeed.Document{Zones: list})
 	}
+}
+
+// unlistedZones returns the zones of old that now, which may be nil, lacks.
+func unlistedZones(old, now *dnszone.List) []dnszone.ListEntry {
+	return slices.DeleteFunc(slices.Concat(old.Zones, old.Forwarded), func(z dnszone.ListEntry) bool {
+		closest, _ := now.Closest(z.Name)
+		return closest.Name == z.Name
+	})
+}
+
+// withUnlisted returns now together with its unlistedZones, or nil if neither list has a zone.
+func withUnlisted(old, now *dnszone.List) *dnszone.List {
+	all := unlistedZones(old, now)
+	if now != nil {
+		all = slices.Concat(now.Zones, now.Forwarded, all)
+	}
+	list := dnszone.NewList(all)
+	if list != nil {
+		list.Clients = now.ClientNetworks()
+	}
+	return list
 }

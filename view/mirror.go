@@ -104,6 +104,8 @@ type MirrorDeps struct {
 	Removed func(datacenter string)
 	// LostToken is set for a client agent's mirror of the local datacenter.
 	LostToken LostToken
+	// Secondary reports whether the datacenter replicates its DNS zones from another one. Optional.
+	Secondary func() bool
 }
 
 // Mirror caches the names that callers have looked up in one datacenter. It keeps them current by subscribing through a Source, and

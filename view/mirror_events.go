@@ -129,10 +129,10 @@ func (m *Mirror) handle(session *serverSession, e Event, arrived time.Time) ([]*
 		asOf = later(asOf, old.confirmed())
 	}
 	now := cmp.Or(en.actual, old).next(complete, session, asOf)
-	if (now.lacks(old) && m.restore.mustKeep(en)) || m.restore.awaitsZone(en, now) {
+	if (m.restore.mustKeep(en) && (now.lacks(old) || m.awaitsTag(old, now))) || m.awaitsReplication(en, now) {
 		en.actual = now
 		m.keep(en)
-		return nil, nil
+		return m.listNewZones(en), nil
 	}
 	en.actual = nil
 	if en == m.zones.Load() {

@@ -8,7 +8,6 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/changefeed"
-	"consul.internal/model/dnszone"
 )
 
 const (
@@ -105,16 +104,6 @@ func (w *restoreWindow) mustKeep(e *entry) bool {
 	return w.inherited(e) && w.isOpen()
 }
 
-// awaitsZone reports whether the mirror must keep a former cluster's DNS zone e, because the restored cluster has the earlier version
-// actual. A restored primary raises its serials, so that version is the copy in a secondary's snapshot, which replication will replace.
-func (w *restoreWindow) awaitsZone(e *entry, actual *value) bool {
-	if actual == nil || zoneOf(actual.document) == nil || !w.inherited(e) || time.Since(w.restored) >= restoreWait {
-		return false
-	}
-	kept := zoneOf(e.value.Load().document)
-	return kept != nil && dnszone.Later(kept.Serial, actual.document.Zone.Serial)
-}
-
 // noteAccepted records that a cluster has accepted the token. Like awaitsToken it needs no lock, so the mirrors of other
 // datacenters may call it.
 func (w *restoreWindow) noteAccepted(cluster string) {
@@ -197,7 +186,7 @@ func (m *Mirror) sweepKept(now time.Time) {
 	}
 	m.restore.kept = false
 	for _, e := range m.entries {
-		if m.restore.awaitsZone(e, e.actual) {
+		if m.awaitsReplication(e, e.actual) {
 			m.restore.kept = true
 		} else if m.restore.inherited(e) && e.subscribed.Load() {
 			m.restore.kept = true // keep sweeping until the server answers

@@ -9,36 +9,63 @@ import (
 	"consul.internal/test/lab"
 )
 
-// TestRebuildKeepsNewerRecord restores a secondary datacenter whose snapshot has an earlier version of the primary's zone.
-func TestRebuildKeepsNewerRecord(t *testing.T) {
+// TestRebuildKeepsNewerRecords restores a secondary datacenter whose snapshot lacks a record and a whole zone of the primary.
+func TestRebuildKeepsNewerRecords(t *testing.T) {
 	lab.WithFleet(t, func(f *lab.Fleet) {
 		f.Enrol("ams1", trust.NewDatacenter, "ams")
 		f.Enrol("c", trust.Client, "ams")
 		answers := func(name string, stale bool) lab.Look {
 			return func() error {
-				got := f.Nodes["c"].Ask(name + ".corp.example.")
-				return lab.Unless(got == "NOERROR 10.0.0.8" || (stale && strings.HasSuffix(got, "10.0.0.8")), "got %s, want the address", got)
+				got := f.Nodes["c"].Ask(name + ".")
+				return lab.Unless(got == "NOERROR 10.0.0.8" || (stale && got == "NOERROR stale 10.0.0.8"), "%s: got %s, want the address", name, got)
 			}
 		}
-		add := func(name string) {
-			f.Insist("fra1", "PUT /v1/dns/zones/corp.example/records",
-				`{"Changes": [{"Verb": "set", "Name": "`+name+`.corp.example", "Type": "A", "Data": ["10.0.0.8"]}]}`)
-			f.Retry("the record "+name, answers(name, false))
+		add := func(name string) lab.Look {
+			_, zone, _ := strings.Cut(name, ".")
+			f.Insist("fra1", "PUT /v1/dns/zones/"+zone, "")
+			f.Insist("fra1", "PUT /v1/dns/zones/"+zone+"/records", `{"Changes": [{"Verb": "set", "Name": "`+name+`", "Type": "A", "Data": ["10.0.0.8"]}]}`)
+			return answers(name, false)
 		}
-		f.Insist("fra1", "PUT /v1/dns/zones/corp.example", "")
-		add("old")
+		f.Retry("before the snapshot", add("old.corp.example"))
 		snapshot := saveSnapshot(f, "ams1")
-		add("new")
+		current := lab.All(add("new.corp.example"), add("a.new.example"))
+		kept := lab.All(answers("new.corp.example", true), answers("a.new.example", true))
+		f.Retry("after the snapshot", lab.All(current, add("a.deleted.example")))
 		f.Down("ams1")
+		f.Insist("fra1", "DELETE /v1/dns/zones/deleted.example", "") // the client agent waits for it in vain
+		current = lab.All(current, add("a.unseen.example"))
 		rebuild(f, rebuilding{key: "new", ip: f.Nodes["ams1"].IP, snapshot: snapshot, join: "fra1", force: true})
 		cutFrom(f, "new", "fra1")
-		f.Consistently(15*time.Second, "before the primary is reached", answers("new", true))
+		f.Consistently(15*time.Second, "before the primary is reached", kept)
 		f.Now("the client agent has returned", resolves(f, "c", "new.node.consul.", "new"))
 		f.Net.HealAll()
-		f.Retry("the zone is replicated", func() error {
-			f.Now("until then", answers("new", true))
-			return answers("new", false)()
+		f.Retry("the zones are replicated", func() error {
+			f.Now("until then", kept)
+			return current()
 		})
+		if !testing.Short() {
+			f.Eventually(time.Hour+time.Minute, "the wait has ended", every(time.Minute, current, func() error {
+				return lab.Unless(answers("a.deleted.example", true)() != nil, "the deleted zone still answers")
+			}))
+		}
+	})
+}
+
+// TestRebuildKeepsNewerTag restores a service without one of its instances, whose agent returns later than the hub.
+func TestRebuildKeepsNewerTag(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Enrol("c", trust.Client, "ams")
+		snapshot := saveSnapshot(f, "ams1")
+		f.Insist("c", "PUT /v1/agent/service/register", `{"ID": "second", "Name": "web", "Tags": ["v2"]}`)
+		const name = "v2.web.service.ams.consul."
+		f.Retry("at first", resolves(f, "fra1", name, "c"))
+		f.Down("ams1", "c")
+		rebuild(f, rebuilding{key: "new", ip: f.Nodes["ams1"].IP, snapshot: snapshot, join: "fra1", force: true})
+		f.WantNode("fra1", "new", "ams")
+		f.Consistently(3*time.Second, "before the agent returns", remembers(f, "fra1", name, "c"))
+		f.Up("c")
+		f.Retry("afterwards", resolves(f, "fra1", name, "c"))
 	})
 }
 
