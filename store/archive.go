@@ -45,7 +45,7 @@ func (s *Store) Save(ctx context.Context, begin func(index uint64) (io.Writer, e
 }
 
 // snapshotTries limits the attempts to take and open a snapshot. An attempt fails if a newer
-// snapshot replaces it before it is opened.
+// snapshot replaces it before it is opened, or if a restore overtakes it.
 const snapshotTries = 5
 
 // snapshot takes a snapshot and opens it. If nothing has changed since the last snapshot, it opens
@@ -62,8 +62,11 @@ func snapshot(ctx context.Context, s *Store) (meta *raft.SnapshotMeta, content i
 		return nil, nil, fault.Newf(fault.Unavailable, "could not take a snapshot, because others are being taken: %w", context.Cause(ctx))
 	}
 	for range snapshotTries {
+		restores := n.fsm.restores.Load()
 		f := n.Snapshot()
-		if err = s.await(ctx, n, f); err != nil {
+		if err = s.await(ctx, n, f); err != nil && n.fsm.restores.Load() != restores {
+			continue
+		} else if err != nil {
 			break
 		}
 		if meta, content, err = f.Open(); err == nil {

@@ -101,6 +101,7 @@ type Store struct {
 // node is a running raft instance together with its stores and transport.
 type node struct {
 	*raft.Raft
+	fsm       *orderedFSM
 	logs      raft.LogStore // with the cache
 	stable    raft.StableStore
 	snapshots raft.SnapshotStore
@@ -332,12 +333,13 @@ func (s *Store) newNode(f raftDeps, at resumePoint) (*node, error) {
 	f.rc = new(*f.rc)
 	f.rc.NotifyCh = notify
 	logs, snaps := at.resume(f.rc, cached, f.snaps)
-	r, err := raft.NewRaft(f.rc, s.fsm, logs, f.stable, snaps, d)
+	ordered := newOrderedFSM(s.fsm)
+	r, err := raft.NewRaft(f.rc, ordered, logs, f.stable, snaps, d)
 	if err != nil {
 		return nil, fmt.Errorf("could not start raft: %w", err)
 	}
 	n := &node{
-		Raft: r, logs: cached, stable: f.stable, snapshots: f.snaps, transport: d, deps: f,
+		Raft: r, fsm: ordered, logs: cached, stable: f.stable, snapshots: f.snaps, transport: d, deps: f,
 		notify: notify, gone: make(chan struct{}), watched: make(chan struct{}),
 	}
 	s.node.Store(n)
