@@ -71,14 +71,21 @@ func (lender) MayBorrow(context.Context, string, string) bool          { return 
 func (l lender) RequireAllNames(context.Context, string, string) error { return l.own }
 
 func TestRefusalOfLentTokenInCall(t *testing.T) {
-	refusing := callerFunc(func(context.Context, string, any, any) error { return acl.ErrNoToken() })
-	// While the server's token is valid, the refusal concerns the token of the query.
-	for own, want := range map[error]error{nil: fault.Denied, acl.ErrNoToken(): fault.Unavailable} {
+	// While the server's token is valid here and there, the refusal concerns the token of the query.
+	for _, c := range []struct{ here, there, want error }{
+		{nil, nil, fault.Denied}, {acl.ErrNoToken(), nil, fault.Unavailable}, {nil, acl.ErrNoToken(), fault.Unavailable},
+	} {
+		refusing := callerFunc(func(_ context.Context, operation string, _, _ any) error {
+			if operation == rpc.QueryExecute.Name {
+				return acl.ErrNoToken()
+			}
+			return c.there
+		})
 		g := hub()
-		g.Tokens = lender{own: own}
+		g.Tokens = lender{own: c.here}
 		for from, caller := range map[string]rpc.Caller{"a branch": g.Caller(refusing), "a machine": g.To("ams", refusing)} {
-			if _, err := rpc.Call(t.Context(), caller, rpc.QueryExecute, new(rpc.QueryExecuteRequest)); fault.Of(err) != want {
-				t.Errorf("with %v for the server's token, %s gets %v, want the kind %v", own, from, err, want)
+			if _, err := rpc.Call(t.Context(), caller, rpc.QueryExecute, new(rpc.QueryExecuteRequest)); fault.Of(err) != c.want {
+				t.Errorf("with %v here and %v there for the server's token, %s gets %v, want the kind %v", c.here, c.there, from, err, c.want)
 			}
 		}
 	}

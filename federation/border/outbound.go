@@ -55,12 +55,19 @@ func (g *Gate) lending(next rpc.Caller) callerFunc {
 func (g *Gate) borrowDNSToken(ctx context.Context, next rpc.Caller, operation string, in, out any) error {
 	token, datacenter := g.DNSToken(), cmp.Or(rpc.DatacenterOf(in), g.Site.Datacenter)
 	err := borrow(ctx, next, token, operation, in, out)
-	if errors.Is(err, fault.Denied) && g.Tokens.RequireAllNames(ctx, datacenter, token) != nil {
+	if errors.Is(err, fault.Denied) && (g.Tokens.RequireAllNames(ctx, datacenter, token) != nil || !accepts(ctx, next, datacenter, token)) {
 		return fault.Newf(fault.Unavailable, "a server of %s cannot read the names in %.80q with its DNS token (%s): run \"consul "+
 			"doctor\" there",
 			g.Site.Datacenter, datacenter, err)
 	}
 	return err
+}
+
+// accepts reports whether a datacenter takes a token for a small read. It may refuse a valid one if it has missed a new secret.
+func accepts(ctx context.Context, next rpc.Caller, datacenter, token string) bool {
+	opts := rpc.ReadOptions{Target: rpc.Target{Datacenter: datacenter, Token: token}, Consistency: rpc.Stale}
+	_, err := rpc.Call(ctx, next, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: opts, Node: "any"})
+	return err == nil
 }
 
 // borrow performs a read with one of this server's tokens.
