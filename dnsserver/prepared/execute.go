@@ -204,10 +204,11 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	}
 	e := c.entry(r.key)
 	failed := err != nil && !gone(a, err)
+	silent := e != nil && a.Service == e.answer.Service && slices.Contains(a.Unknown, e.answer.Datacenter)
 	switch {
 	case e != nil && e.asOf.After(r.began): // a later run has overtaken this one
 		r.useOld = err != nil && !invalidates(err)
-	case e != nil && (kept || failed || slices.Contains(a.Unknown, e.answer.Datacenter)):
+	case e != nil && (kept || failed || silent):
 		e.failed, r.useOld = time.Now(), true
 	case e != nil && err == nil && a.behind(&e.answer):
 		r.useOld = true

@@ -87,3 +87,23 @@ func TestEmptyResultOutlivesRestart(t *testing.T) {
 		}
 	})
 }
+
+// TestEditedQueryDropsFormerService lets the datacenter of a cached result fall silent, and then gives the query another service.
+func TestEditedQueryDropsFormerService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for service, kept := range map[string]bool{"web": true, "other": false} {
+			r, ask := new(replica), authdns.PreparedQuery{Name: "db"}
+			q := &Servers{Views: newSession{}, Caller: r, Token: func() string { return "" }, AsksPrimary: func() bool { return false }}
+			cache := q.NewCache()
+			defer cache.Close()
+			r.has("cached", query.Position{Cluster: "a", Index: 80}, false)
+			r.reply.Datacenter = "dc2"
+			harness.Good(cache.Execute(t.Context(), ask))(t)
+			r.has("", query.Position{Cluster: "a", Index: 90}, false)
+			r.reply.Service, r.reply.Unknown = service, []string{"dc2"}
+			if got, err := cache.Execute(t.Context(), ask); (err == nil) != kept || (len(got.Instances) > 0) != kept {
+				t.Errorf("for the service %s: got %+v and the error %v; want the cached instance: %t", service, got, err, kept)
+			}
+		}
+	})
+}
