@@ -122,7 +122,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) (err error) {
 	deps := view.MirrorDeps{
 		Source: d.router, Budget: role.NewBudget(), Logger: d.log.Named("views"), Members: d.pools.Size,
 		Full: v.fullBudget(d), Refused: d.dnsRefused(), Replaced: func() { d.local.SyncNow() }, Clock: d.opts.Clock,
-		LostToken: d.tokens.LostDNS, Secondary: func() bool { return d.primary() != d.settings.Node.Datacenter },
+		LostToken: d.tokens.LostDNS, ZonesPending: d.zonesPending,
 	}
 	if v.saved != nil {
 		deps.Saved = v.saved
@@ -139,6 +139,12 @@ func (v *views) openClient(ctx context.Context, d *Daemon) (err error) {
 	}
 	v.openRemote(d)
 	return nil
+}
+
+// zonesPending is a view.MirrorDeps.ZonesPending.
+func (d *Daemon) zonesPending(ctx context.Context) bool {
+	out, err := rpc.Call(ctx, d.router, rpc.ACLReplication, new(rpc.ACLReplicationRequest))
+	return err != nil || out.ZonesPending
 }
 
 // openDisk opens v.saved and v.copies, which persist the views. It does nothing without a data directory, or on a server in dev

@@ -82,6 +82,9 @@ type ACLReplicationReply struct {
 	ReplicatedIndex, ReplicatedRoleIndex, ReplicatedTokenIndex uint64
 	LastSuccess, LastError                                     time.Time
 	LastErrorMessage                                           string
+	// ZonesPending reports that this leader of a secondary datacenter has not replicated the DNS zones since its start. It is for
+	// client agents, which may have no other right. Leaders before 0.6.0 never set it.
+	ZonesPending bool `cbor:",omitempty" json:"-"`
 }
 
 // ACLPermittedRequest asks whether Target.Token has the given permission.

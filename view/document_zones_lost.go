@@ -38,23 +38,18 @@ func (m *Mirror) keepHidden(e *Event) {
 	}
 }
 
-// unlistedZones returns the zones of old that now, which may be nil, lacks.
-func unlistedZones(old, now *dnszone.List) []dnszone.ListEntry {
-	return slices.DeleteFunc(slices.Concat(old.Zones, old.Forwarded), func(z dnszone.ListEntry) bool {
-		closest, _ := now.Closest(z.Name)
+// withUnlisted returns own, which may be nil, together with the zones that only other has. Without any zone it returns nil.
+func withUnlisted(other, own *dnszone.List) *dnszone.List {
+	all := slices.DeleteFunc(slices.Concat(other.Zones, other.Forwarded), func(z dnszone.ListEntry) bool {
+		closest, _ := own.Closest(z.Name)
 		return closest.Name == z.Name
 	})
-}
-
-// withUnlisted returns now together with its unlistedZones, or nil if neither list has a zone.
-func withUnlisted(old, now *dnszone.List) *dnszone.List {
-	all := unlistedZones(old, now)
-	if now != nil {
-		all = slices.Concat(now.Zones, now.Forwarded, all)
+	if own != nil {
+		all = slices.Concat(own.Zones, own.Forwarded, all)
 	}
 	list := dnszone.NewList(all)
 	if list != nil {
-		list.Clients = now.ClientNetworks()
+		list.Clients = own.ClientNetworks()
 	}
 	return list
 }

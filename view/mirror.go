@@ -104,8 +104,8 @@ type MirrorDeps struct {
 	Removed func(datacenter string)
 	// LostToken is set for a client agent's mirror of the local datacenter.
 	LostToken LostToken
-	// Secondary reports whether the datacenter replicates its DNS zones from another one. Optional.
-	Secondary func() bool
+	// ZonesPending asks whether the datacenter may still have to replicate its DNS zones. It is set together with LostToken.
+	ZonesPending func(context.Context) bool
 }
 
 // Mirror caches the names that callers have looked up in one datacenter. It keeps them current by subscribing through a Source, and

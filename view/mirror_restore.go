@@ -33,7 +33,8 @@ type restoreWindow struct {
 	seen     time.Time // the latest time at which an event was current
 	loaded   Position  // the latest position among the names that were loaded at the start
 	until    time.Time // when to stop serving names inherited from a previous cluster
-	restored time.Time // when the mirror saw the restore; zero without one
+	restored time.Time // when the mirror saw the restore; zero without one, and once the zones are replicated
+	asked    time.Time // when the mirror last asked about that replication
 	kept     bool      // whether any entry from a previous cluster is being served
 
 	acceptedBy atomic.Pointer[string] // ID of the cluster that last accepted the token

@@ -1,6 +1,8 @@
 package view
 
 import (
+	"context"
+	"reflect"
 	"slices"
 	"time"
 
@@ -10,9 +12,10 @@ import (
 )
 
 // This file keeps what is newer than the snapshot of a restored cluster, and will return there by itself. Agents register their
-// instances again, and a secondary datacenter replicates the DNS zones. The caller of each method holds m.mu.
+// instances again, and a secondary datacenter replicates the DNS zones.
 
 // awaitsTag reports whether a restored cluster has no instance with some tag of old, so that the tag's name would be NXDOMAIN.
+// The caller holds m.mu.
 func (m *Mirror) awaitsTag(old, actual *value) bool {
 	if m.restore.restored.IsZero() || old.service == nil || actual.service == nil {
 		return false
@@ -28,23 +31,49 @@ func (m *Mirror) awaitsTag(old, actual *value) bool {
 	})
 }
 
-// awaitsReplication reports whether e is a former cluster's DNS zone or list of zones, and a restored secondary has less than that.
+// awaitsReplication reports whether e is a former cluster's DNS zone or list of zones, and the restored cluster has less than that.
+// The caller holds m.mu.
 func (m *Mirror) awaitsReplication(e *entry, actual *value) bool {
 	w := &m.restore
 	if actual == nil || !e.subject.Kind.isZone() || !w.inherited(e) || time.Since(w.restored) >= restoreWait {
 		return false
 	}
-	if m.deps.Secondary == nil || !m.deps.Secondary() {
-		return false
-	}
 	kept := e.value.Load().document
 	if kept.Zone == nil {
-		return len(unlistedZones(kept.Zones, listOf(actual.document))) > 0
+		return slices.ContainsFunc(slices.Concat(kept.Zones.Zones, kept.Zones.Forwarded), func(z dnszone.ListEntry) bool {
+			closest, _ := listOf(actual.document).Closest(z.Name)
+			return !reflect.DeepEqual(closest, z)
+		})
 	}
 	return zoneOf(actual.document) == nil || dnszone.Later(kept.Zone.Serial, actual.document.Zone.Serial)
 }
 
+// replicationPause is the time between two questions of askForReplication.
+const replicationPause = 3 * time.Second
+
+// askForReplication ends the wait for DNS zones when the leader has replicated them. The zones themselves cannot show that, because
+// the primary may have deleted some of them meanwhile.
+func (m *Mirror) askForReplication() {
+	m.mu.Lock()
+	w := &m.restore
+	restored := w.restored
+	due := w.kept && !restored.IsZero() && !w.isOpen() && time.Since(w.asked) >= replicationPause
+	m.mu.Unlock()
+	if !due {
+		return
+	}
+	ctx, cancel := context.WithTimeout(m.life, time.Second)
+	defer cancel()
+	pending := m.deps.ZonesPending != nil && m.deps.ZonesPending(ctx)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if w.asked = time.Now(); !pending && w.restored.Equal(restored) {
+		w.restored = time.Time{}
+	}
+}
+
 // listNewZones adds the zones of the present cluster to a kept list of zones. It returns any entries that exceed the budget.
+// The caller holds m.mu.
 func (m *Mirror) listNewZones(e *entry) []*entry {
 	if e != m.zones.Load() || e.actual.absent() {
 		return nil
@@ -52,6 +81,6 @@ func (m *Mirror) listNewZones(e *entry) []*entry {
 	defer m.keepZones()
 	old := e.value.Load()
 	both := *old
-	both.document = &changefeed.Document{Zones: withUnlisted(old.document.Zones, e.actual.document.Zones)}
+	both.document = &changefeed.Document{Zones: withUnlisted(e.actual.document.Zones, old.document.Zones)}
 	return m.setValue(e, old, &both)
 }

@@ -20,6 +20,7 @@ func (m *Mirror) sweep() {
 			wanted, soon = nil, time.After(time.Second) // all limits are a second or longer
 		case now := <-soon:
 			wanted = m.sweepWanted
+			m.askForReplication()
 			m.mu.Lock()
 			m.sweepPending(now)
 			m.sweepKept(now)

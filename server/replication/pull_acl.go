@@ -40,6 +40,7 @@ func (s *Replicator) aclStatus(ctx context.Context, in *rpc.ACLReplicationReques
 	s.aclReplication.mu.Lock()
 	defer s.aclReplication.mu.Unlock()
 	out := s.aclReplication.reply
+	out.ZonesPending = !s.IsPrimary() && !s.zonesCopied.Load()
 	return &out, nil
 }
 

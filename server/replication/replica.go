@@ -94,6 +94,9 @@ func (s *Replicator) heldKinds() (held promotion.Kinds) {
 // noteCopied records that the given kinds have been replicated from the primary.
 func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) error {
 	now, zones := s.replica(), slices.Contains(kinds, promotion.Zone)
+	if zones {
+		s.zonesCopied.Store(true)
+	}
 	changes := slices.ContainsFunc(kinds, now.Missing.Has) || (zones && now.EarlierZones)
 	if !changes && s.replicaMemory.get() == nil {
 		return nil

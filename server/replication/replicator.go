@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"sync/atomic"
+
 	"consul.internal/internal/logx"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
@@ -14,6 +16,7 @@ type Replicator struct {
 	source         Source
 	replications   replicationStatuses
 	aclReplication aclReplicationStatus
+	zonesCopied    atomic.Bool // this server has replicated the DNS zones since its start
 	replicaMemory  replicaMemory
 	unreplicated   unreplicatedFile
 	promotions     promotions

@@ -32,7 +32,7 @@ func TestRebuildKeepsNewerRecords(t *testing.T) {
 		kept := lab.All(answers("new.corp.example", true), answers("a.new.example", true))
 		f.Retry("after the snapshot", lab.All(current, add("a.deleted.example")))
 		f.Down("ams1")
-		f.Insist("fra1", "DELETE /v1/dns/zones/deleted.example", "") // the client agent waits for it in vain
+		f.Insist("fra1", "DELETE /v1/dns/zones/deleted.example", "")
 		current = lab.All(current, add("a.unseen.example"))
 		rebuild(f, rebuilding{key: "new", ip: f.Nodes["ams1"].IP, snapshot: snapshot, join: "fra1", force: true})
 		cutFrom(f, "new", "fra1")
@@ -43,11 +43,9 @@ func TestRebuildKeepsNewerRecords(t *testing.T) {
 			f.Now("until then", kept)
 			return current()
 		})
-		if !testing.Short() {
-			f.Eventually(time.Hour+time.Minute, "the wait has ended", every(time.Minute, current, func() error {
-				return lab.Unless(answers("a.deleted.example", true)() != nil, "the deleted zone still answers")
-			}))
-		}
+		f.Eventually(5*time.Second, "the wait has ended", current, func() error {
+			return lab.Unless(answers("a.deleted.example", true)() != nil, "the deleted zone still answers")
+		})
 	})
 }
 
