@@ -135,6 +135,8 @@ func (w *world) rebuildFromBackup(stolen bool) {
 	setAstray(false)
 	w.awaitRestore(dc)
 	w.change(func() { w.ledger.open = true })
+	w.checkSitesNotDenied(first)
+	w.joinExtrasAfterRebuild(first, moves)
 
 	if !stolen && w.random.IntN(2) == 0 {
 		switchOff = w.switchOn(formers)
@@ -172,13 +174,16 @@ func (w *world) followGuideAfterRebuild(first *machine, moved bool) {
 	w.insist("acl token update", first, put(mayManageACLs, path, token))
 	w.by(Return, w.now()+recoveryLimit, func() error { return w.catalogHas(first) })
 	w.change(func() { first.unlisted = false })
-	w.checkSitesNotDenied(first)
 
 	for _, m := range w.dialers() {
 		if moved && first.DC == w.layout.Hub {
 			w.await(func() error { return w.join(m, first) })
 		}
 	}
+}
+
+// joinExtrasAfterRebuild does the same for the extra machines that cannot find the new server.
+func (w *world) joinExtrasAfterRebuild(first *machine, moved bool) {
 	for _, x := range w.enrolment.extras {
 		if x.DC != first.DC || x.enrolled == nil {
 			continue

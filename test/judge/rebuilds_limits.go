@@ -3,6 +3,7 @@ package judge
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"consul.internal/model/trust"
 	"consul.internal/test/judge/model"
@@ -33,16 +34,19 @@ func (w *world) mayBeUnrecorded(x *extra, refusal error) bool {
 	return w.exempt(model.NewerClient, x.role == trust.Client && x.missedBackup && strings.Contains(refusal.Error(), "consul tls ca replace"))
 }
 
+// linksWait is how long a restored hub denies no datacenter at all (docs/concepts/outages.md).
+const linksWait = 20 * time.Second
+
 // checkSitesNotDenied checks that a rebuilt server denies no extra site that its ledger lists, before the operator has joined that site.
 func (w *world) checkSitesNotDenied(rebuilt *machine) {
-	for _, x := range w.runningExtras() {
-		if !x.role.FoundsSite() || x.revokedIn > 0 {
-			continue
-		}
-		listed := slices.Contains(w.identityOf(rebuilt).Ledger.Sites(), x.enrolled.Identity.Self.Site)
-		a := model.Answer{Name: &model.Name{Text: "consul.service." + x.site() + ".consul."}}
-		if dig(rebuilt.agent, &a) == nil && !a.Failed && len(a.Addrs) == 0 && !w.mayDenySite(x, listed) {
-			w.abort(Promise(model.R1), "%s answers %s with %v after its rebuild", rebuilt, a.Name.Text, &a)
+	sites := slices.DeleteFunc(w.runningExtras(), func(x *extra) bool { return !x.role.FoundsSite() || x.revokedIn > 0 })
+	for end := w.now() + linksWait; len(sites) > 0 && w.now() < end; time.Sleep(time.Second) {
+		for _, x := range sites {
+			listed := slices.Contains(w.identityOf(rebuilt).Ledger.Sites(), x.enrolled.Identity.Self.Site)
+			a := model.Answer{Name: &model.Name{Text: "consul.service." + x.site() + ".consul."}}
+			if dig(rebuilt.agent, &a) == nil && !a.Failed && len(a.Addrs) == 0 && !w.mayDenySite(x, listed) {
+				w.abort(Promise(model.R1), "%s answers %s with %v after its rebuild", rebuilt, a.Name.Text, &a)
+			}
 		}
 	}
 }
