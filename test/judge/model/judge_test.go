@@ -118,6 +118,12 @@ func TestJudge(t *testing.T) {
 		tell         func(s *story, x float64)
 	}{
 		{"a slow local answer", G1, 0.1, 0.11, func(s *story, x float64) { s.says(30, local).Done += second(x) }},
+		{"a first election that the next scene shows", R2, 30.05, 30.2, func(s *story, x float64) {
+			s.Scenes = nil
+			s.cut(0, s2)
+			s.cut(x)
+			s.says(30, all, in2, in3)
+		}},
 		{"a slow remote answer", G1, 0.5, 0.51, func(s *story, x float64) { s.says(30, remote, in2).Done += second(x) }},
 		{"the last result of a query without copies of tokens", R3, 34, 36, func(s *story, x float64) {
 			query := &Name{Text: "query", Query: true, Targets: targets[:1]}

@@ -54,8 +54,8 @@ func (c *circumstances) mustBeLost(own, dc Datacenter, at time.Duration) bool {
 		switch {
 		case sp.value != unreachable:
 		case sp.to-from >= surely && holds(c.reach[own], reachable, sp.to-surely, sp.to):
-			// After a start, a datacenter counts as soon as it is current.
-			waits := sp.to == at || c.lastSettled(dc, sp.from) > started
+			// After a start, a datacenter counts as soon as it is current. The record may show its election only in the next scene.
+			waits := holds(c.reach[dc], unreachable, sp.to, at+sceneGap) || c.lastSettled(dc, sp.from) > started
 			return waits && holds(c.hasServers, true, sp.to, at)
 		case sp.to-from > fresh+verdictSlack:
 			staleAt = from + fresh
