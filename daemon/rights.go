@@ -22,6 +22,7 @@ func (d *Daemon) watchRights(ctx context.Context, own *view.Local) {
 	d.dnsRights = &rights.Filter{
 		Datacenter: d.settings.Node.Datacenter, Token: d.tokens.DNS, Authorizer: d.srv, Saved: d.savedRights,
 		Refused: d.dnsRefused(), Answers: own.SetFilter, Transfers: d.transfers.SetRights,
+		Loading:        func() bool { return !d.views.replayed.Load() },
 		MayBeUnblocked: func(secret string) bool { return !d.store.CaughtUp() && d.srv.Blocked(secret) != nil },
 	}
 	reauthorize := func(ctx context.Context) {

@@ -165,6 +165,7 @@ func (d *Daemon) openStore(ctx, life context.Context) error {
 		return err
 	}
 	d.views.dir.SetReplaying(false)
+	d.views.replayed.Store(true)
 	d.wg.Go(func() {
 		select {
 		case err := <-d.store.Failed():

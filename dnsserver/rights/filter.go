@@ -25,6 +25,8 @@ type Filter struct {
 	Saved      *Store // nil unless this server asks the primary datacenter for the DNS token
 	// MayBeUnblocked reports whether a token is blocked in a state that has not caught up since the start. It is needed with Saved.
 	MayBeUnblocked func(secret string) bool
+	// Loading reports whether the server is still reading its log, whose rest may create the token.
+	Loading func() bool
 	// Refused logs that a datacenter refuses the token, and returns the error for DNS clients.
 	Refused func(datacenter string, err error) error
 	// Answers and Transfers install a new filter for DNS answers and for zone transfers. They receive an error if no filter could
@@ -38,12 +40,14 @@ type Filter struct {
 // Apply filters DNS answers and zone transfers by the token's current permissions. Only DNS answers can fall back to the
 // permissions in f.Saved.
 func (f *Filter) Apply(ctx context.Context) {
-	secret, saved := f.Token(), f.Saved
+	secret, saved, loading := f.Token(), f.Saved, f.Loading()
 	if saved != nil && f.MayBeUnblocked(secret) { // the rest of the log may lift the block, which must not erase the saved rights
 		saved = nil
 	}
 	filter, err := f.Authorizer.NameFilter(ctx, secret)
-	if errors.Is(err, fault.Denied) {
+	if errors.Is(err, fault.Denied) && loading {
+		err, saved = view.ErrNoRights, nil
+	} else if errors.Is(err, fault.Denied) {
 		err = f.Refused(f.Datacenter, view.ErrNoToken)
 	}
 	f.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/view"
 )
@@ -21,7 +22,8 @@ func TestFilterOutlastsARepair(t *testing.T) {
 	var installed error
 	server, token := new(failingAuthorizer), "first"
 	f := &Filter{
-		Token: func() string { return token }, Authorizer: server,
+		Loading: func() bool { return false },
+		Token:   func() string { return token }, Authorizer: server,
 		Answers: func(_ view.Filter, err error) { installed = err }, Transfers: func(view.Filter, error) {},
 	}
 	f.Apply(t.Context())
@@ -32,5 +34,19 @@ func TestFilterOutlastsARepair(t *testing.T) {
 	token = "second"
 	if f.Apply(t.Context()); installed == nil {
 		t.Error("another token has got the filter of the first")
+	}
+}
+
+func TestPartOfLogRefusesNoToken(t *testing.T) {
+	for loading, want := range map[bool]error{true: view.ErrNoRights, false: view.ErrNoToken} {
+		var installed error
+		f := &Filter{
+			Token: func() string { return "later" }, Authorizer: &failingAuthorizer{err: acl.ErrNoToken()},
+			Loading: func() bool { return loading }, Refused: func(_ string, err error) error { return err },
+			Answers: func(_ view.Filter, err error) { installed = err }, Transfers: func(view.Filter, error) {},
+		}
+		if f.Apply(t.Context()); installed != want {
+			t.Errorf("loading: %t: lookups fail with %v, want %v", loading, installed, want)
+		}
 	}
 }

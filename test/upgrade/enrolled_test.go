@@ -178,7 +178,9 @@ func (u *upgradeEnrolled) lead(name string) {
 func (u *upgradeEnrolled) restart(name, binary string) {
 	u.t.Helper()
 	for at, m := range u.machines {
-		defer keepAsking(u.t, at, m.Addr, at == name, m.learned...)()
+		if at != name || binary == harness.Binary(u.t) { // a former release may refuse its own DNS token while it reads its log
+			defer keepAsking(u.t, at, m.Addr, at == name, m.learned...)()
+		}
 	}
 	m := u.machines[name]
 	harness.Must(u.t, m.Cmd.Process.Signal(os.Interrupt))
