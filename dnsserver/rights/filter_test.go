@@ -55,8 +55,8 @@ func TestSavedRights(t *testing.T) {
 		var answersErr, transfersErr error
 		f := &Filter{
 			Token: func() string { return step.token }, Authorizer: &server{primary, step.primary},
-			MayBeUnblocked: func(string) bool { return false },
-			Saved:          Load(dir, primary, zaptest.NewLogger(t)), Refused: func(_ string, err error) error { return err },
+			MayBeUnblocked: func(string) bool { return false }, Loading: func() bool { return false },
+			Saved: Load(dir, primary, zaptest.NewLogger(t)), Refused: func(_ string, err error) error { return err },
 			Answers:   func(filter view.Filter, err error) { answers, answersErr = filter, err },
 			Transfers: func(_ view.Filter, err error) { transfersErr = err },
 		}
