@@ -171,7 +171,8 @@ func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
 // linkWait bounds the wait for linked policies and roles. They normally replicate at about the same time.
 const linkWait = time.Second
 
-var errMissingLinks = fault.Newf(fault.Unavailable, "some new ones wait for their policies or roles: check the replication of those")
+var errMissingLinks = fault.Newf(fault.Unavailable,
+	`new tokens or roles are not copied until their policies and roles have arrived: see "consul federation status"`)
 
 // awaitLinks waits up to linkWait for the policies and roles that the objects link to, and returns the objects to write.
 //
