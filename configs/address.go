@@ -313,6 +313,7 @@ func (r *locator) addresses(p Ports) Addresses {
 	r.listenable("addresses.dns", slices.Concat(a.DNS, a.DNSTLS))
 	r.listenable("addresses.http", a.HTTP)
 	r.listenable("addresses.https", a.HTTPS)
+	r.steered(&a, p)
 	r.orClient("addresses.grpc", f.Addresses.GRPC, nil, &[]string{})
 	r.orClient("addresses.grpc_tls", f.Addresses.GRPCTLS, nil, &[]string{})
 	a.SocketUser, a.SocketGroup, a.SocketMode = value(f.UnixSockets.User), value(f.UnixSockets.Group), value(f.UnixSockets.Mode)
@@ -412,6 +413,9 @@ func (r *locator) distinct(a *Addresses, server bool, p Ports) {
 	for _, at := range a.HTTPS {
 		add("HTTPS", at)
 	}
+	for _, at := range a.Steered {
+		add("HTTP steered", at)
+	}
 	if server && p.Server > 0 && p.Server <= 65535 && a.Bind.IsValid() {
 		add("Server", netip.AddrPortFrom(a.Bind, uint16(p.Server)))
 	}
@@ -455,6 +459,7 @@ type addressesFile struct {
 	DNS     *string `hcl:"dns" doc:"DNS listen addresses"`
 	HTTP    *string `hcl:"http" doc:"HTTP listen addresses; use unix:///path for a Unix socket"`
 	HTTPS   *string `hcl:"https" doc:"HTTPS listen addresses"`
+	Steered *string `hcl:"http_steered" doc:"listen addresses of the steered port; by default those of HTTP, or of HTTPS if HTTP is off"`
 	GRPC    *string `hcl:"grpc" later:"mesh" doc:"gRPC listen addresses"`
 	GRPCTLS *string `hcl:"grpc_tls" later:"mesh" doc:"listen addresses for gRPC over TLS"`
 	RPC     *string `hcl:"rpc" later:"never" doc:"legacy CLI RPC listener"`
@@ -465,6 +470,7 @@ type portsFile struct {
 	DNSTLS         *int `hcl:"dns_tls" doc:"DNS over TLS; disabled unless set (the standard port is 853)"`
 	HTTP           *int `hcl:"http" doc:"HTTP"`
 	HTTPS          *int `hcl:"https" doc:"HTTPS"`
+	HTTPSteered    *int `hcl:"http_steered" doc:"HTTP for proxies and templates, whose discovery reads follow drains, splits and failover; disabled unless set"`
 	GRPC           *int `hcl:"grpc" later:"mesh" doc:"gRPC; the port is reported but not opened"`
 	GRPCTLS        *int `hcl:"grpc_tls" later:"mesh" doc:"gRPC over TLS; the port is reported but not opened"`
 	SerfLAN        *int `hcl:"serf_lan" doc:"LAN gossip"`
@@ -504,6 +510,8 @@ type Addresses struct {
 	DNSTLS           []netip.AddrPort
 	HTTPSockets      []string // paths of unix sockets
 	HTTPS            []netip.AddrPort
+	Steered          []netip.AddrPort
+	SteeredSockets   []string
 	SocketUser       string
 	SocketGroup      string
 	SocketMode       string // octal
@@ -525,12 +533,14 @@ type Ports struct {
 	SerfLAN int
 	SerfWAN int
 	Server  int
+
+	HTTPSteered int // 0 also disables the steered port
 }
 
 func (r *resolver) ports(server bool) Ports {
 	f := r.f.Ports
 	p := Ports{
-		DNS: value(f.DNS), DNSTLS: value(f.DNSTLS), HTTP: value(f.HTTP),
+		DNS: value(f.DNS), DNSTLS: value(f.DNSTLS), HTTP: value(f.HTTP), HTTPSteered: value(f.HTTPSteered),
 		HTTPS: value(f.HTTPS), GRPC: value(f.GRPC), GRPCTLS: value(f.GRPCTLS),
 		SerfLAN: value(f.SerfLAN), SerfWAN: value(f.SerfWAN), Server: value(f.Server),
 	}
@@ -543,6 +553,7 @@ func (r *resolver) ports(server bool) Ports {
 		{"dns_tls", p.DNSTLS, false},
 		{"http", p.HTTP, false},
 		{"https", p.HTTPS, false},
+		{"http_steered", p.HTTPSteered, false},
 		{"grpc", p.GRPC, false},
 		{"grpc_tls", p.GRPCTLS, false},
 		{"serf_lan", p.SerfLAN, true},

@@ -74,7 +74,7 @@ func isOwnAPI(s *Settings, addr string) bool {
 		return false
 	}
 	to, err := netip.ParseAddrPort(u.Host)
-	return err == nil && slices.ContainsFunc(slices.Concat(s.Addresses.HTTP, s.Addresses.HTTPS), func(own netip.AddrPort) bool {
+	return err == nil && slices.ContainsFunc(slices.Concat(s.Addresses.HTTP, s.Addresses.HTTPS, s.Addresses.Steered), func(own netip.AddrPort) bool {
 		onAllAddresses := own.Port() == to.Port() && own.Addr().IsUnspecified()
 		thisMachine := to.Addr().IsLoopback() || to.Addr() == s.Addresses.AdvertiseLAN
 		return own == to || (onAllAddresses && thisMachine)

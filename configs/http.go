@@ -15,10 +15,9 @@ func (r *resolver) http(s *Settings) httpapi.Config {
 	f := r.f
 	h := httpapi.DefaultConfig()
 	h.Addrs, h.SecureAddrs, h.HandshakeTimeout = texts(s.Addresses.HTTP), texts(s.Addresses.HTTPS), s.Limits.HTTPSHandshakeTimeout
-	for _, path := range s.Addresses.HTTPSockets {
-		h.Sockets = append(h.Sockets, httpapi.Socket{
-			Path: path, User: s.Addresses.SocketUser, Group: s.Addresses.SocketGroup, Mode: s.Addresses.SocketMode,
-		})
+	h.Sockets = s.Addresses.sockets(s.Addresses.HTTPSockets)
+	if a := &s.Addresses; s.Ports.HTTPSteered > 0 {
+		h.Steered = httpapi.Port{Addrs: texts(a.Steered), Sockets: a.sockets(a.SteeredSockets), Secure: s.Ports.HTTP <= 0}
 	}
 	h.Datacenter, h.NodeName, h.Domains = s.Node.Datacenter, s.Node.Name, []string{s.DNS.Domain, s.DNS.AltDomain}
 	h.TranslateWANAddrs, h.EnableDebug = s.DNS.TranslateWANAddrs, value(f.EnableDebug)
@@ -90,4 +89,11 @@ type httpFile struct {
 	ReadTimeout       *time.Duration `hcl:"read_timeout" reload:"yes" doc:"time for a client to send a request's body, except a snapshot; unset or 0 means 60s"`
 	WriteTimeout      *time.Duration `hcl:"write_timeout" reload:"yes" doc:"time for a client to read a response, which ends neither blocking queries nor streams; unset or 0 means 60s"`
 	IdleTimeout       *time.Duration `hcl:"idle_timeout" doc:"how long a connection stays open between requests; unset or 0 means 120s"`
+}
+
+func (a *Addresses) sockets(paths []string) (all []httpapi.Socket) {
+	for _, path := range paths {
+		all = append(all, httpapi.Socket{Path: path, User: a.SocketUser, Group: a.SocketGroup, Mode: a.SocketMode})
+	}
+	return all
 }

@@ -52,7 +52,7 @@ func (s *Settings) Relocate(host Host, lost []netip.Addr, interfaceOf func(netip
 	if !replaced || isLost(next.AdvertiseLAN) {
 		return next, errors.New("the configuration names the lost address; only one from a template or from 0.0.0.0 can change")
 	}
-	for _, at := range slices.Concat(next.DNS, next.DNSTLS, next.HTTP, next.HTTPS) {
+	for _, at := range slices.Concat(next.DNS, next.DNSTLS, next.HTTP, next.HTTPS, next.Steered) {
 		if isLost(at.Addr()) {
 			return next, fmt.Errorf("client_addr or the block addresses names the lost address %s", at.Addr())
 		}

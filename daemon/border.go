@@ -1,7 +1,9 @@
 package daemon
 
 import (
+	"context"
 	"net"
+	"slices"
 	"time"
 
 	"consul.internal/federation/border"
@@ -18,6 +20,9 @@ func (d *Daemon) applySite(cfg *backend.Config) {
 		return
 	}
 	cfg.Branches = func() map[string]bool { return d.keeper.State().Branches }
+	cfg.NoBranch = func(datacenter string) bool {
+		return d.keeper.State().IsNoBranch(datacenter, slices.Contains(d.views.followed.Names(), datacenter))
+	}
 	cfg.ACL.NewTokens = func() time.Time { return d.keeper.State().NewTokens }
 	if d.inBranch() {
 		cfg.MeshOff, cfg.ACL.TokenReplication = true, false
@@ -43,4 +48,12 @@ func linkedDatacenter(c net.Conn) string {
 		return l.Peer.Datacenter
 	}
 	return ""
+}
+
+// trustsDatacenter is a steered.Deps.Trusts.
+func (d *Daemon) trustsDatacenter(ctx context.Context, datacenter string) (bool, error) {
+	if d.srv != nil {
+		return d.srv.TrustsDatacenter(datacenter), nil
+	}
+	return d.pools.ServersTrust(ctx, datacenter)
 }

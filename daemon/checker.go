@@ -18,7 +18,7 @@ func (d *Daemon) openChecker(life context.Context) error {
 		return nil
 	}
 	agents := &checker.Agents{
-		Ports: []int{p.DNS, p.DNSTLS, p.HTTP, p.HTTPS, p.GRPC, p.GRPCTLS, p.SerfLAN, p.SerfWAN, p.Server}, Own: net.InterfaceAddrs,
+		Ports: []int{p.DNS, p.DNSTLS, p.HTTP, p.HTTPS, p.HTTPSteered, p.GRPC, p.GRPCTLS, p.SerfLAN, p.SerfWAN, p.Server}, Own: net.InterfaceAddrs,
 		Members: func() []catalog.Member { return append(d.pools.Members(false), d.pools.Members(true)...) },
 	}
 	c := checker.New(checker.Deps{

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/dnsserver"
+	"consul.internal/dnsserver/browse"
 	"consul.internal/federation/snapshots"
 	"consul.internal/httpapi"
 	"consul.internal/httpapi/records"
@@ -40,13 +41,16 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 	}
 	shares := steered.Deps{
 		Views: d.views.all, Datacenters: d.pools.CurrentRoster(d.hasLeader()), DNSToken: d.tokens.DNS,
-		Agent: steer.Client{Datacenter: d.settings.Node.Datacenter, Node: d.settings.Node.Name},
+		Agent:       steer.Client{Datacenter: d.settings.Node.Datacenter, Node: d.settings.Node.Name},
+		ServerNames: browse.New(d.caller, d.tokens.DNS).List, Log: deps.Log,
+		MaxFollowed: d.mirrorRole().Limits().Subscriptions / 2, // DNS keeps the other half
 	}
 	if l := d.settings.Node.Locality; l != nil {
 		shares.Agent.Locality = *l
 	}
 	if d.guard != nil {
 		deps.Guard, deps.ReviewTokens, shares.Rights = d.guard, d.guard.Review, d.guard.PrincipalIn
+		shares.Trusts = d.trustsDatacenter // branches are enrolled, which needs ACLs
 	}
 	if d.dns != nil { // avoid a non-nil interface that wraps a nil *Server
 		direct := dnsserver.NewDirect(d.dns)
@@ -84,12 +88,8 @@ func (d *Daemon) openHTTP(ctx context.Context) error {
 		return d.http.Close(ctx)
 	})
 	d.saveLocalSecret(ctx, d.http.Addrs())
-	for i, a := range d.http.Addrs() {
-		protocol := "http"
-		if i >= len(d.http.Addrs())-len(cfg.SecureAddrs) {
-			protocol = "https"
-		}
-		d.log.Info("Starting server", zap.Stringer("address", a), zap.String("network", a.Network()), zap.String("protocol", protocol))
+	for _, l := range d.http.Listeners() {
+		d.log.Info("Starting server", zap.Stringer("address", l.Addr()), zap.String("network", l.Addr().Network()), zap.String("protocol", l.Port))
 	}
 	return nil
 }

@@ -222,10 +222,7 @@ func (s catalogAPI) instances(w http.ResponseWriter, r *http.Request, set func(*
 	}
 	flat := make([]*catalog.ServiceNode, len(out.Instances))
 	for i, inst := range out.Instances {
-		flat[i] = s.Translator().Instance(inst).Flat()
-		if flat[i].ServiceMeta == nil {
-			flat[i].ServiceMeta = map[string]string{} // encode as {} rather than null, as Consul does
-		}
+		flat[i] = edge.Flat(s.Translator().Instance(inst))
 	}
 	return flat, nil
 }

@@ -17,6 +17,8 @@ type Config struct {
 	Addrs []string
 	// SecureAddrs lists the "host:port" addresses on which to serve HTTPS.
 	SecureAddrs []string
+	// Steered is where the steered port listens.
+	Steered Port
 	// HandshakeTimeout bounds a TLS handshake together with the first request header; 0
 	// means headerTimeout.
 	HandshakeTimeout time.Duration

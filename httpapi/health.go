@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/httpapi/steered"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -32,14 +33,14 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 		return nil, err
 	}
 	set(in)
-	steered, err := edge.Bool(r, "steered")
+	shares, err := edge.Bool(r, "steered")
 	switch {
 	case err != nil:
 		return nil, err
-	case steered && in.Ingress:
+	case shares && in.Ingress:
 		return nil, edge.BadRequest("?steered is not available for this endpoint")
-	case steered:
-		return s.deps.Steered.Serve(w, r, s.Base, in)
+	case shares:
+		return s.deps.Steered.Serve(w, r, s.Base, steered.Shares, in)
 	}
 	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthService, in)
 	if err != nil {

@@ -32,10 +32,12 @@ const (
 func (s *Server) aclPolicy() string { return cmp.Or(s.config().ACLDefaultPolicy, "allow") }
 
 // Handler returns an http.Handler that serves the entire API.
-func (s *Server) Handler() http.Handler {
+func (s *Server) Handler() http.Handler { return s.handlerOf(s.Routes()) }
+
+func (s *Server) handlerOf(routes []edge.Route) http.Handler {
 	mux := http.NewServeMux()
 	items := map[string]http.Handler{} // handlers of subtree routes, keyed by path prefix
-	for _, rt := range s.Routes() {
+	for _, rt := range routes {
 		h := s.measure(rt, s.wrap(rt))
 		pattern := rt.Path
 		if strings.HasSuffix(pattern, "/") {

@@ -61,6 +61,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Put("/v1/agent/service/register", agt.serviceRegister).Takes(edge.Consuls[agentServiceFields](fields.Decoded)),
 		edge.Get("/v1/agent/services", agt.services),
 		edge.Get("/v1/agent/sources", grd.agentRead(agt.sources)),
+		edge.Get("/v1/agent/steered-port", grd.agentRead(agt.steeredPort)),
 		edge.Put("/v1/agent/token/", agt.token).Takes(edge.Consuls[agentToken](fields.Refuse)),
 		edge.Get("/v1/agent/version", agt.version),
 		edge.Get("/v1/catalog/connect/", cat.connect),

@@ -5,14 +5,15 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"log"
 	"net"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/net/http2"
 
 	"consul.internal/acl"
 	"consul.internal/agent"
@@ -29,7 +30,6 @@ import (
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
-	"consul.internal/internal/tlsx"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
@@ -37,8 +37,6 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view/datacenters"
-	"go.uber.org/zap"
-	"golang.org/x/net/http2"
 )
 
 type Deps struct {
@@ -75,7 +73,7 @@ type Deps struct {
 	DNSState func(context.Context) readiness.Status
 	// OwnDNS lets a write to a DNS zone wait until this agent's DNS server serves the change.
 	OwnDNS records.Own
-	// Steered answers health requests with ?steered.
+	// Steered answers ?steered, and the discovery reads of the steered port.
 	Steered *steered.Handler
 	// FullCopies describes the agent's full copies, each of which holds all names of one datacenter for use during an outage.
 	FullCopies func() []datacenters.FullCopy
@@ -102,12 +100,12 @@ type Deps struct {
 // Server serves the HTTP API of an agent.
 type Server struct {
 	*edge.Base
-	cfg   atomic.Pointer[Config]
-	deps  Deps
-	log   *zap.Logger
-	http  []*http.Server
-	wg    sync.WaitGroup
-	addrs []net.Addr
+	cfg       atomic.Pointer[Config]
+	deps      Deps
+	log       *zap.Logger
+	http      []*http.Server
+	wg        sync.WaitGroup
+	listeners []Listener
 	// closing is canceled when the server closes.
 	closing    context.Context
 	cancel     context.CancelFunc
@@ -147,42 +145,6 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	return s, nil
 }
 
-// Open starts serving on all configured addresses. On error, it leaves no listener open.
-func (s *Server) Open(ctx context.Context) error {
-	cfg, handler := s.config(), s.Handler()
-	plainTimeout, secureTimeout := cfg.headerTimeouts()
-	plain := s.newHTTP(ctx, handler, plainTimeout)
-	secure, err := s.newHTTPS(ctx, handler, secureTimeout)
-	if err != nil {
-		return fmt.Errorf("could not set up HTTP/2 for ports.https: %w", err)
-	}
-	listeners, err := s.listen(ctx, cfg)
-	if err != nil {
-		for _, open := range listeners {
-			err = errors.Join(err, open.Close())
-		}
-		return fmt.Errorf("could not listen for HTTP (ports.http, addresses.http, client_addr): %w", err)
-	}
-	for _, l := range listeners {
-		s.addrs = append(s.addrs, l.Addr())
-	}
-	s.http = []*http.Server{plain, secure}
-	for i, l := range listeners {
-		on := plain
-		limited := s.limiter.Listen(l)
-		if i >= len(listeners)-len(cfg.SecureAddrs) {
-			on, limited = secure, tlsx.NewListener(limited, s.deps.TLS)
-		}
-		s.wg.Go(func() {
-			if err := on.Serve(limited); !errors.Is(err, http.ErrServerClosed) {
-				s.log.Error("this agent no longer accepts HTTP requests at an address, because its listener failed; "+
-					"restart the agent", zap.Stringer("address", l.Addr()), zap.Error(err))
-			}
-		})
-	}
-	return nil
-}
-
 // newHTTP returns an http.Server that gives clients the specified time to complete any TLS
 // handshake and send the request headers.
 func (s *Server) newHTTP(ctx context.Context, handler http.Handler, begin time.Duration) *http.Server {
@@ -214,43 +176,6 @@ func (s *Server) track(c net.Conn, state http.ConnState) {
 		connlimit.ConnOf(c).Idle()
 	}
 }
-
-// listen opens all configured listeners. On error, it also returns the listeners opened so far,
-// which the caller must close.
-func (s *Server) listen(ctx context.Context, cfg *Config) (listeners []net.Listener, err error) {
-	for _, addr := range cfg.Addrs {
-		l, err := s.listenTCP(ctx, addr)
-		if err != nil {
-			return listeners, err
-		}
-		listeners = append(listeners, l)
-	}
-	for _, socket := range cfg.Sockets {
-		l, err := socket.listen(ctx)
-		if err != nil {
-			return listeners, err
-		}
-		listeners = append(listeners, l)
-	}
-	for _, addr := range cfg.SecureAddrs {
-		l, err := s.listenTCP(ctx, addr)
-		if err != nil {
-			return listeners, err
-		}
-		listeners = append(listeners, l)
-	}
-	return listeners, nil
-}
-
-func (s *Server) listenTCP(ctx context.Context, addr string) (net.Listener, error) {
-	if s.deps.Listen != nil {
-		return s.deps.Listen(ctx, addr)
-	}
-	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
-}
-
-// Addrs returns the addresses that the server listens on.
-func (s *Server) Addrs() []net.Addr { return slices.Clone(s.addrs) }
 
 // Reload applies a new configuration. It does not change the routes. Of the ACL settings, it applies only the default policy.
 func (s *Server) Reload(cfg Config) error {

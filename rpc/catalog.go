@@ -49,6 +49,8 @@ type DatacentersReply struct {
 	// Primary is the primary datacenter. It is set only after a promotion, and overrides a client agent's configured
 	// primary_datacenter.
 	Primary string `cbor:",omitempty"`
+	// Trusted lists the server's own datacenter, and those that it knows to be no branches. Servers before 0.6.0 leave it empty.
+	Trusted []string `cbor:",omitempty"`
 }
 
 // NewDatacentersReply returns the reply that carries a server's list.

@@ -128,6 +128,7 @@ func (s *Server) catalogDatacenters(ctx context.Context, _ *rpc.DatacentersReque
 	if s.PromotionRecord() != nil {
 		out.Primary = s.Primary()
 	}
+	out.Trusted = backend.Keep(out.Datacenters, s.TrustsDatacenter)
 	return out, nil
 }
 

@@ -314,3 +314,10 @@ func (k *Keeper) Status() trust.Status {
 	}
 	return out
 }
+
+// IsNoBranch reports whether a server knows that a datacenter is no branch. Gossip can announce a new branch before the ledger does,
+// so a datacenter without a record counts only if it is a followed cluster of Consul, or while an adopted federation has no branch.
+func (s *State) IsNoBranch(datacenter string, followed bool) bool {
+	adopting := s.Ledger.Adopted && len(s.Branches) == 0
+	return !s.Branches[datacenter] && (followed || adopting || slices.Contains(s.Sites, datacenter))
+}

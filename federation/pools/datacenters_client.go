@@ -21,6 +21,7 @@ type knownDatacenters struct {
 	asked   time.Time            // time of the last reply; zero if that reply is outdated
 	tried   time.Time            // time of the last refresh for a DNS query
 	primary string               // the primary datacenter named in the last reply
+	trusted map[string]bool      // the datacenters that a server has called no branch
 	busy    chan struct{}        // semaphore that allows one fetch at a time
 }
 
@@ -43,7 +44,7 @@ const (
 )
 
 func (a *knownDatacenters) init() {
-	a.seen, a.busy = map[string]time.Time{}, make(chan struct{}, 1)
+	a.seen, a.trusted, a.busy = map[string]time.Time{}, map[string]bool{}, make(chan struct{}, 1)
 }
 
 // keep refreshes the datacenter list periodically until ctx is done.
@@ -87,10 +88,14 @@ func (a *knownDatacenters) ask(ctx context.Context, p *Pools) error {
 	a.asked, a.primary = now, out.Primary
 	for _, dc := range out.Datacenters {
 		a.seen[dc] = now
+		if len(out.Trusted) > 0 { // during an upgrade, an old server does not undo what a new one has said
+			a.trusted[dc] = slices.Contains(out.Trusted, dc)
+		}
 	}
 	for dc, at := range a.seen {
 		if now.Sub(at) > datacentersExpiry {
 			delete(a.seen, dc)
+			delete(a.trusted, dc)
 		}
 	}
 	known, reported := slices.Sorted(maps.Keys(a.seen)), out.List()
@@ -131,6 +136,23 @@ func (a *knownDatacenters) current(p *Pools) roster.List {
 	return a.list
 }
 
+// ServersTrust reports whether a client agent's servers have said that a datacenter is no branch. It waits for their first reply.
+func (p *Pools) ServersTrust(ctx context.Context, datacenter string) (bool, error) {
+	a := &p.known
+	a.mu.Lock()
+	trusted, heard := a.trusted[datacenter], a.list.Known != nil
+	a.mu.Unlock()
+	if heard {
+		return trusted, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, datacentersTimeout)
+	defer cancel()
+	err := a.ask(ctx, p)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.trusted[datacenter], err
+}
+
 // Primary returns the primary datacenter as reported by a client agent's servers, or "" if no datacenter was ever promoted.
 func (p *Pools) Primary() string {
 	p.known.mu.Lock()
@@ -155,6 +177,7 @@ func (p *Pools) DatacenterRemoved(dc string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.seen, dc)
+	delete(a.trusted, dc)
 	if i := slices.Index(a.list.Known, dc); i >= 0 {
 		a.list.Known, a.list.Missing = slices.Delete(slices.Clone(a.list.Known), i, i+1), append(slices.Clip(a.list.Missing), dc)
 		a.asked, a.tried = time.Time{}, time.Time{}

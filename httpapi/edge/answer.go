@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 
@@ -145,6 +146,15 @@ func List[T any](items []T) []T {
 		return []T{}
 	}
 	return items
+}
+
+// Flat returns an instance in the form of /v1/catalog/service/.
+func Flat(i *catalog.Instance) *catalog.ServiceNode {
+	flat := i.Flat()
+	if flat.ServiceMeta == nil {
+		flat.ServiceMeta = map[string]string{} // encode as {} rather than null, as Consul does
+	}
+	return flat
 }
 
 // Reply constrains a type parameter to a pointer to the reply of a read RPC. The compiler infers the type from the rpc.Method

@@ -11,6 +11,7 @@ import (
 	"consul.internal/dnsserver/readiness"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/httpapi/dns"
+	"consul.internal/httpapi/steered"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
@@ -59,6 +60,8 @@ func Components() []Component {
 			Path: "/v1/agent/configuration", New: func() condition.Reporter { return new(condition.Configuration) }, everyName: true},
 		{Source: Agent, topic: "names", What: "the full copies", read: (*reportBuilder).fullCopies,
 			Path: "/v1/agent/full-copies", New: func() condition.Reporter { return new(datacenters.FullCopies) }},
+		{Source: Agent, topic: "proxies", What: "the steered port", title: "Proxies get no updates", read: (*reportBuilder).steeredPort,
+			Path: "/v1/agent/steered-port", New: func() condition.Reporter { return new(steered.PortStatus) }},
 		{Source: Agent, topic: "sources", What: "the sources", title: "A source of services is failing", read: (*reportBuilder).sources,
 			Path: "/v1/agent/sources", New: func() condition.Reporter { return new(condition.Each[sources.Source]) }},
 		{Source: Leader, topic: "agents", What: "the agents", title: "Some agents have a problem", read: (*reportBuilder).agents,
@@ -131,6 +134,10 @@ func (r *reportBuilder) configuration(context.Context) (condition.Reporter, erro
 
 func (r *reportBuilder) fullCopies(context.Context) (condition.Reporter, error) {
 	return datacenters.FullCopies(r.FullCopies()), nil
+}
+
+func (r *reportBuilder) steeredPort(context.Context) (condition.Reporter, error) {
+	return r.SteeredPort(), nil
 }
 
 func (r *reportBuilder) sources(context.Context) (condition.Reporter, error) {

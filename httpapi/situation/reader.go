@@ -40,14 +40,15 @@ const useToken = "on an enrolled machine, run the command with sudo; otherwise s
 // Reader builds the status reports for one agent.
 type Reader struct {
 	*edge.Base
-	Members    func(wan bool) []catalog.Member
-	Survey     func(context.Context, steered.SurveyRequest) *steered.Survey
-	FullCopies func() []datacenters.FullCopy
-	Sources    func() []sources.Source
-	DNSState   func(context.Context) readiness.Status
-	DNS        dns.Prober                                 // nil if DNS is off
-	Tokens     func(context.Context) (*acl.Review, error) // nil without ACLs
-	Enrolment  func() trust.Status                        // nil without identity_dir
+	Members     func(wan bool) []catalog.Member
+	Survey      func(context.Context, steered.SurveyRequest) *steered.Survey
+	SteeredPort func() steered.PortStatus
+	FullCopies  func() []datacenters.FullCopy
+	Sources     func() []sources.Source
+	DNSState    func(context.Context) readiness.Status
+	DNS         dns.Prober                                 // nil if DNS is off
+	Tokens      func(context.Context) (*acl.Review, error) // nil without ACLs
+	Enrolment   func() trust.Status                        // nil without identity_dir
 
 	ParseName     func(string) authdns.Name      // nil if DNS is off
 	Configuration func() condition.Configuration // nil if the agent has no command line

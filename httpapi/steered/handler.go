@@ -6,16 +6,19 @@ import (
 	"net/http"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 	"consul.internal/model/catalog"
 	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view"
+	"go.uber.org/zap"
 )
 
 // StaleHeader is set to "true" if the response's traffic shares were computed from stale data.
@@ -25,6 +28,7 @@ const StaleHeader = "X-Consul-Stale"
 type Views interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
 	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
+	ServiceNames() (view.Names, error)
 	OnChange(changed func(datacenter string, s view.Subject))
 }
 
@@ -42,50 +46,100 @@ type Deps struct {
 	// Rights returns what a token may do in a datacenter. It is nil unless acl.enabled is set.
 	Rights   func(ctx context.Context, datacenter, secret string) (*acl.Principal, error)
 	DNSToken func() string
+
+	// Only the steered port uses the rest.
+
+	// ServerNames asks a server for the local services that the DNS token may read.
+	ServerNames func(context.Context) (names []string, stale bool, err error)
+	// Trusts reports whether a remote datacenter is known to be no branch. It is nil if there can be no branches.
+	Trusts func(ctx context.Context, datacenter string) (bool, error)
+	// MaxFollowed limits the names that all listings together keep subscribed.
+	MaxFollowed int
+	Log         *zap.Logger
 }
 
-// Handler answers health requests that have ?steered. It runs no background goroutines.
+// Handler answers discovery reads from the views. It runs no background goroutines.
 type Handler struct {
 	deps   Deps
 	listen sync.Once // calls Views.OnChange on first use, so an unused Handler costs nothing
+
+	listings    listings
+	followed    followed
+	serverNames atomic.Pointer[[]string] // the last result of Deps.ServerNames
+	tokenLog    logx.Throttle
 
 	mu       sync.Mutex
 	watches  map[digest]*watch                    // keyed by question.key; removed when no request uses the watch
 	readers  map[view.Subject]map[*watch]struct{} // the watches to wake when a service (subject) changes
 	versions map[digest]version                   // keyed by question.key; kept after the watch is removed
-	index    uint64                               // highest index assigned to a result so far
+	index    uint64                               // highest index assigned to a result of the form Shares
 }
 
 func New(deps Deps) *Handler {
 	return &Handler{
-		deps: deps, watches: map[digest]*watch{}, readers: map[view.Subject]map[*watch]struct{}{}, versions: map[digest]version{},
+		followed: followed{limit: deps.MaxFollowed},
+		deps:     deps, watches: map[digest]*watch{}, readers: map[view.Subject]map[*watch]struct{}{}, versions: map[digest]version{},
 	}
 }
 
-// Serve answers a health request.
-func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, b *edge.Base, in *rpc.ServiceRequest) (any, error) {
+// refuseParameters returns an error for a parameter that an answer from memory cannot obey.
+func refuseParameters(r *http.Request, form Form) error {
 	for _, name := range []string{"consistent", "near", "merge-central-config"} {
-		if edge.Has(r, name) {
-			return nil, edge.BadRequest("Cannot specify ?steered with ?" + name + ": the shares come from this agent's memory")
+		switch {
+		case !edge.Has(r, name):
+		case form == Shares:
+			return edge.BadRequest("Cannot specify ?steered with ?" + name + ": the shares come from this agent's memory")
+		case name != "near": // some clients always send it, and it changes only the order
+			return edge.BadRequest("Cannot specify ?" + name + " on the steered port (ports.http_steered), which answers from this agent's memory: " +
+				"turn that option off in the client, or use the ordinary HTTP port")
 		}
 	}
-	who, err := b.Principal(r)
-	if err != nil {
-		return nil, err
-	}
-	q := question{
-		Service: catalog.Fold(in.Service), Datacenter: catalog.Fold(in.Datacenter), Connect: in.Connect, Token: in.Token,
-		Tags: in.Tags, NodeMeta: in.NodeMeta, Filter: in.Filter, Passing: in.Passing,
+	return nil
+}
+
+func (h *Handler) questionOf(r *http.Request, b *edge.Base, form Form, in *rpc.ServiceRequest) (*question, error) {
+	q := &question{
+		Form: form, Service: catalog.Fold(in.Service), Datacenter: catalog.Fold(in.Datacenter), Connect: in.Connect,
+		NodeMeta: in.NodeMeta, Filter: in.Filter, Passing: in.Passing,
 		Client: h.deps.Agent, Translate: b.Settings().TranslateWANAddrs, translator: b.Translator(),
+	}
+	if h.deps.Rights != nil {
+		q.Token = in.Token
 	}
 	if h.deps.DNS != nil {
 		q.Client, q.OnlyPassing = h.deps.DNS.ClientAt(edge.ClientAddr(r)), h.deps.DNS.OnlyPassing() && !in.Connect
 	}
-	if err := q.compile(); err != nil {
+	if form != Shares && q.isLocal(q.Datacenter) {
+		q.Datacenter = "" // many clients always send their datacenter, and a name with a datacenter has no split and no failover
+	}
+	for _, tag := range in.Tags {
+		if form != Shares && isSwitch(tag) {
+			q.Switches = append(q.Switches, tag)
+		} else {
+			q.Tags = append(q.Tags, tag)
+		}
+	}
+	return q, q.compile()
+}
+
+// Serve answers a request in the given form. If the form covers all names, in has only read options.
+func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, b *edge.Base, form Form, in *rpc.ServiceRequest) (any, error) {
+	if err := refuseParameters(r, form); err != nil {
+		return nil, err
+	}
+	who, err := b.Principal(r)
+	if err != nil && form != Shares && fault.Of(err) != fault.Denied {
+		return nil, edge.Failed(http.StatusServiceUnavailable, err.Error())
+	}
+	if err != nil {
+		return nil, err
+	}
+	q, err := h.questionOf(r, b, form, in)
+	if err != nil {
 		return nil, err
 	}
 	const jitterFraction = 16 // the same jitter as for blocking queries on the servers
-	res, err := h.await(r.Context(), &q, in.MinIndex, in.MaxWait+rand.N(in.MaxWait/jitterFraction+1))
+	res, err := h.await(r.Context(), q, in.MinIndex, in.MaxWait+rand.N(in.MaxWait/jitterFraction+1))
 	if err != nil {
 		return nil, err
 	}

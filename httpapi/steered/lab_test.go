@@ -170,7 +170,7 @@ func (l *lab) get(query string) (out reply) {
 		ReadOptions: opts, Service: "web", Tags: r.URL.Query()["tag"], Passing: edge.Has(r, "passing"), Connect: edge.Has(r, "connect"),
 	}
 	w := httptest.NewRecorder()
-	v, err := l.h.Serve(w, r, b, in)
+	v, err := l.h.Serve(w, r, b, Shares, in)
 	if err != nil {
 		return reply{text: strconv.Itoa(edge.StatusOf(err))}
 	}

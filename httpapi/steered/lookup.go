@@ -36,6 +36,8 @@ func (q *question) subject(service string) view.Subject {
 	return view.ServiceSubject(service)
 }
 
+var errUnchecked = fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
+
 func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service string) lookup {
 	l := h.find(ctx, q, datacenter, service)
 	if h.deps.Rights == nil || (l.err != nil && !errors.Is(l.err, fault.Denied)) {
@@ -44,7 +46,7 @@ func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service s
 	var err error
 	l.who, err = h.deps.Rights(acl.NoWait(ctx), l.datacenter, q.Token)
 	if err == nil && acl.Assumed(l.who.Rules) && service != catalog.AllServices && !readsAll(l.who, q, service) {
-		err = fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
+		err = errUnchecked
 	}
 	if err != nil {
 		l.found, l.who, l.err, l.filtered = nil, nil, err, l.found != nil
@@ -58,6 +60,12 @@ func (h *Handler) find(ctx context.Context, q *question, datacenter, service str
 	find := h.deps.Views.Service
 	if q.Connect {
 		find = h.deps.Views.Endpoints
+	}
+	if q.Form == listed {
+		if l.err = h.followed.admit(&l); l.err != nil {
+			return l
+		}
+		defer h.followed.note(&l)
 	}
 	l.found, l.state, l.err = find(ctx, datacenter, service)
 	return l

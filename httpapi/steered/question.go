@@ -14,14 +14,31 @@ import (
 // digest identifies a question or the content of a result.
 type digest [sha256.Size]byte
 
+// Form is the shape of a response. All forms but Shares belong to the steered port.
+type Form uint8
+
+const (
+	Shares   Form = iota // ?steered on the ordinary ports
+	Health               // /v1/health/service/NAME and /v1/health/connect/NAME
+	Catalog              // /v1/catalog/service/NAME
+	Services             // /v1/catalog/services
+	Checks               // /v1/health/state/any
+	listed               // one name of a listing
+)
+
+// CoversAll reports whether the response is about all names of the local datacenter.
+func (f Form) CoversAll() bool { return f == Services || f == Checks }
+
 // question holds all request parameters that affect the result.
 type question struct {
+	Form                Form
 	Service, Datacenter string
 	Connect             bool
 	Token               string
 	Client              steer.Client
 
 	Tags     []string
+	Switches []string // tags that select among the steered instances; see isSwitch
 	NodeMeta map[string]string
 	Filter   string
 	Passing  bool // ?passing
@@ -29,14 +46,25 @@ type question struct {
 	OnlyPassing, Translate bool // the agent's settings
 
 	translator edge.Translator
-	filter     *filter.Filter[*catalog.Instance]
 	key        digest
+
+	// Filter is compiled for the type that the route returns on the ordinary ports.
+	filter      *filter.Filter[*catalog.Instance]
+	flatFilter  *filter.Filter[*catalog.ServiceNode]
+	checkFilter *filter.Filter[*catalog.Check]
 }
 
 // compile sets the filter and the key.
 func (q *question) compile() (err error) {
 	q.key = sha256.Sum256(fmt.Appendf(nil, "%#v", *q)) // %#v is unambiguous: it quotes strings and sorts maps
-	q.filter, err = filter.New[*catalog.Instance](q.Filter)
+	switch q.Form {
+	case Catalog, Services:
+		q.flatFilter, err = filter.New[*catalog.ServiceNode](q.Filter)
+	case Checks:
+		q.checkFilter, err = filter.New[*catalog.Check](q.Filter)
+	default:
+		q.filter, err = filter.New[*catalog.Instance](q.Filter)
+	}
 	return err
 }
 
@@ -46,14 +74,41 @@ func (q *question) narrows() bool { return len(q.Tags) > 0 || len(q.NodeMeta) > 
 
 // matching returns the instances that the question selects, whatever their health.
 func (q *question) matching(all []*catalog.Instance) ([]*catalog.Instance, error) {
-	return filter.Slice(q.filter, slices.DeleteFunc(slices.Clone(all), func(i *catalog.Instance) bool {
-		for key, want := range q.NodeMeta {
-			if have, ok := i.Node.Meta[key]; !ok || have != want {
-				return true
-			}
+	var kept []*catalog.Instance
+	for _, i := range all {
+		if !q.selectsNode(i.Node) || !hasTags(i, q.Tags) {
+			continue
 		}
-		return slices.ContainsFunc(q.Tags, func(tag string) bool { return !i.HasTag(tag) })
-	}))
+		match, err := q.filter.Match(i)
+		if q.flatFilter != nil {
+			match, err = q.flatFilter.Match(i.Flat())
+		}
+		if err != nil {
+			return nil, err
+		}
+		if match {
+			kept = append(kept, i)
+		}
+	}
+	return kept, nil
+}
+
+func (q *question) selectsNode(n *catalog.Node) bool {
+	for key, want := range q.NodeMeta {
+		if have, ok := n.Meta[key]; !ok || have != want {
+			return false
+		}
+	}
+	return true
+}
+
+func hasTags(i *catalog.Instance, tags []string) bool {
+	return !slices.ContainsFunc(tags, func(tag string) bool { return !i.HasTag(tag) })
+}
+
+// isLocal reports whether a datacenter is the agent's own.
+func (q *question) isLocal(datacenter string) bool {
+	return catalog.EqualFold(datacenter, q.Client.Datacenter)
 }
 
 // withoutLastResort returns a copy of the stored traffic policy with LastResort cleared, because ?passing must never return a

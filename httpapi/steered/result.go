@@ -25,6 +25,8 @@ type Entry struct {
 	*catalog.Instance
 	Share float64
 	Level string // a locality level, or "drained", "lost" or "last_resort" (steer.Choice.Source)
+
+	target string // the service through which the instance was found
 }
 
 // result is the answer to a question. It is immutable once publish has set index.
@@ -34,13 +36,27 @@ type result struct {
 	stale     bool
 	confirmed time.Time // when the oldest stale data was last known to be current
 	filtered  bool      // ACLs hide some of the targets' instances from the token
-	sum       digest
+	content   digest    // of the body
+	sum       digest    // of all that the client sees
 	index     uint64
+
+	// A listing builds its responses from these.
+	entries []Entry
+	home    *view.Service // the name in the local datacenter, or nil
 
 	// The inputs of the result, which Handler.holds checks for changes.
 	lookups     []lookup
 	datacenters *roster.List // nil if the computation did not use the list of datacenters
 	until       time.Time
+	trusted     map[string]bool // by remote datacenter; see Deps.Trusts
+	listing     digest          // of all that a response about all names is built from
+}
+
+// encode sets the body of res, and its sums.
+func encode[T any](res *result, value T) {
+	body, err := json.Marshal(value)
+	res.body, res.err, res.content = edge.NewEncoded(body), cmp.Or(res.err, err), sha256.Sum256(body)
+	res.sum = sha256.Sum256(fmt.Appendf(nil, "%x %t %t %v", res.content, res.stale, res.filtered, res.err))
 }
 
 // compute calculates the traffic shares for q. It calls the reading callback before each service lookup.
@@ -93,9 +109,16 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 	if res.err = cmp.Or(res.err, c.Err); res.err == nil && len(c.Used) == 0 {
 		res.err = h.doubt(ctx, q, res.lookups)
 	}
-	body, err := json.Marshal(entries(&c, q))
-	res.body, res.err = edge.NewEncoded(body), cmp.Or(res.err, err)
-	res.sum = sha256.Sum256(fmt.Appendf(nil, "%x %t %t %v", sha256.Sum256(body), res.stale, res.filtered, res.err))
+	res.entries = entries(&c, q)
+	if q.Form != Shares && res.err == nil {
+		h.warnOfLocalToken(q, &c, res.lookups)
+		res.err = h.adapt(ctx, n, q, res)
+	}
+	if q.Form == Catalog {
+		encode(res, flatten(res.entries))
+	} else {
+		encode(res, res.entries)
+	}
 	return res
 }
 
@@ -113,7 +136,7 @@ func entries(c *steer.Choice, q *question) []Entry {
 		}
 		service.Weights = catalog.Weights{Passing: weight, Warning: weight}
 		i := &catalog.Instance{Node: &node, Service: &service, Checks: edge.List(s.Instance.Checks)}
-		out[n] = Entry{q.translator.Instance(i), s.Share, c.Source(s.Level)}
+		out[n] = Entry{q.translator.Instance(i), s.Share, c.Source(s.Level), s.Target.Service}
 	}
 	return out
 }
@@ -125,6 +148,11 @@ func (h *Handler) holds(ctx context.Context, q *question, res *result) bool {
 		return false
 	case res.datacenters != nil && !res.datacenters.Equal(h.deps.Datacenters(ctx)):
 		return false
+	}
+	for datacenter, was := range res.trusted {
+		if is, err := h.deps.Trusts(ctx, datacenter); is != was || err != nil {
+			return false
+		}
 	}
 	return !slices.ContainsFunc(res.lookups, func(old lookup) bool {
 		// Retrying a failed lookup may block, so leave the retry to compute, which runs lookups concurrently.

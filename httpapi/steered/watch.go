@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/internal/notify"
+	"consul.internal/internal/sleep"
 	"consul.internal/view"
 )
 
@@ -15,6 +16,10 @@ const (
 	// recheck is how often a watch polls for changes that the views do not announce: staleness, lost datacenters and ACL
 	// permissions. The polling also keeps the subscriptions alive.
 	recheck = time.Second
+	// listPause is the least time between two refreshes of a watch on all names, since each refresh looks at every name.
+	listPause = 200 * time.Millisecond
+	// rightsWait is how long a watch of the steered port waits for the servers to renew its token.
+	rightsWait = 200 * time.Millisecond
 	// maxVersions limits the number of distinct queries whose last index is remembered between requests. An evicted query gets a
 	// new, higher index at its next request.
 	maxVersions = 1 << 16
@@ -86,7 +91,8 @@ func (h *Handler) keep(ctx context.Context, w *watch, next <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
-		if h.refresh(ctx, w) != nil {
+		ended := w.q.Form.CoversAll() && !sleep.For(ctx, listPause)
+		if ended || h.refresh(ctx, w) != nil {
 			w.signal() // make the next keeper retry the refresh
 			return
 		}
@@ -107,7 +113,21 @@ func (h *Handler) refresh(ctx context.Context, w *watch) error {
 	}
 	w.begun.Add(1)
 	ctx = context.WithoutCancel(ctx) // other requests get this result too
-	if old, _ := h.current(w); old != nil {
+	old, _ := h.current(w)
+	if old != nil && w.q.Form != Shares && h.deps.Rights != nil {
+		// Lookups use expired rights while they are being renewed. Wait here, so that a deleted token gets no further change.
+		renewing, cancel := context.WithTimeout(ctx, rightsWait)
+		_, _ = h.deps.Rights(renewing, w.q.Client.Datacenter, w.q.Token) // the lookups report the outcome
+		cancel()
+	}
+	if w.q.Form.CoversAll() {
+		h.reading(w, anyService())
+		if res := h.computeAll(ctx, w.q, old); res != old {
+			h.publish(w, res)
+		}
+		return nil
+	}
+	if old != nil {
 		checking, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		if h.holds(checking, w.q, old) {
@@ -121,7 +141,6 @@ func (h *Handler) refresh(ctx context.Context, w *watch) error {
 }
 
 // publish stores res in w and assigns its index. If the content has changed, res gets a new index and the blocked requests wake up.
-// An index is the Unix time in microseconds, so that indexes keep growing across restarts.
 func (h *Handler) publish(w *watch, res *result) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -130,8 +149,7 @@ func (h *Handler) publish(w *watch, res *result) {
 		v = version{w.res.sum, w.res.index}
 	}
 	if v.sum != res.sum {
-		h.index = max(h.index+1, uint64(max(time.Now().UnixMicro(), 0)))
-		v = version{res.sum, h.index}
+		v = version{res.sum, h.nextIndex(w.q.Form, v.index)}
 		close(w.next)
 		w.next = make(chan struct{})
 	}
@@ -144,6 +162,19 @@ func (h *Handler) publish(w *watch, res *result) {
 	h.versions[w.q.key], res.index, w.res = v, v.index, res
 	h.dropUnread(w)
 }
+
+// nextIndex returns an index above last. An index is the Unix time, so that indexes keep growing across restarts. The steered port
+// counts milliseconds, because APISIX cannot send back 16 digits. The caller holds h.mu.
+func (h *Handler) nextIndex(form Form, last uint64) uint64 {
+	if form != Shares {
+		return max(last+1, uint64(max(time.Now().UnixMilli(), 0)))
+	}
+	h.index = max(h.index+1, uint64(max(time.Now().UnixMicro(), 0)))
+	return h.index
+}
+
+// anyService is the subject of the watches that the change of any service wakes.
+func anyService() view.Subject { return view.Subject{Kind: view.KindService} }
 
 func (h *Handler) current(w *watch) (*result, <-chan struct{}) {
 	h.mu.Lock()
@@ -171,6 +202,9 @@ func (h *Handler) leave(w *watch) {
 	defer h.mu.Unlock()
 	if w.users--; w.users == 0 {
 		delete(h.watches, w.q.key)
+		for s := range w.subjects {
+			w.subjects[s] = false
+		}
 		h.dropUnread(w)
 	}
 }
@@ -205,6 +239,11 @@ func (h *Handler) changed(_ string, s view.Subject) {
 	defer h.mu.Unlock()
 	for w := range h.readers[s] {
 		w.signal()
+	}
+	if s.Kind == view.KindService {
+		for w := range h.readers[anyService()] {
+			w.signal()
+		}
 	}
 }
 

@@ -25,7 +25,8 @@ func withStubs(d Deps) Deps {
 	}
 	d.Situation = &situation.Reader{
 		Survey: d.Shares.Survey, Base: d.Base, DNS: d.Upstreams, Members: func(bool) []catalog.Member { return nil },
-		FullCopies: func() []dcviews.FullCopy { return nil }, Sources: func() []agentsources.Source { return nil },
+		SteeredPort: func() steered.PortStatus { return steered.PortStatus{} },
+		FullCopies:  func() []dcviews.FullCopy { return nil }, Sources: func() []agentsources.Source { return nil },
 		DNSState: func(context.Context) readiness.Status { return readiness.Status{State: readiness.Ready} },
 	}
 	return d

@@ -19,3 +19,8 @@ func (s *Backend) TrustedDatacenters() map[string][]RemoteServer {
 	maps.DeleteFunc(all, func(name string, _ []RemoteServer) bool { return s.IsBranch(name) })
 	return all
 }
+
+// TrustsDatacenter reports whether a datacenter is this server's own, or is known to be no branch.
+func (s *Backend) TrustsDatacenter(datacenter string) bool {
+	return s.Config.NoBranch == nil || strings.EqualFold(datacenter, s.Config.Datacenter) || s.Config.NoBranch(strings.ToLower(datacenter))
+}

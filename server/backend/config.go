@@ -24,6 +24,8 @@ type Config struct {
 	ConfigEntries []*configentry.Entry
 	// Branches returns the names of the branches. It is nil unless this server is enrolled.
 	Branches func() map[string]bool
+	// NoBranch reports whether a datacenter is known to be no branch. It is set together with Branches.
+	NoBranch func(datacenter string) bool
 	// MeshOff makes the server reject all service mesh operations.
 	MeshOff bool
 	// DefaultIntention (default_intention_policy) is "allow" or "deny" for connections that match

@@ -40,12 +40,15 @@ func Heartbeat(server bool) time.Duration {
 }
 
 // NewBudget returns the Budget that all mirrors of the agent share.
-func (a Agent) NewBudget() *view.Budget {
+func (a Agent) NewBudget() *view.Budget { return view.NewBudget(a.Limits()) }
+
+// Limits returns the limits of that Budget.
+func (a Agent) Limits() view.BudgetConfig {
 	limits := view.DefaultBudgetConfig()
 	if a.Server {
 		limits.Subscriptions, limits.Names = serverSubscriptions, serverSubscriptions
 	}
-	return view.NewBudget(limits)
+	return limits
 }
 
 // OwnMirror returns the configuration for a client agent's mirror of the local datacenter.

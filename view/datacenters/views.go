@@ -46,6 +46,7 @@ type Own interface {
 	Address(ctx context.Context, datacenter string, a netip.Addr) (*view.Address, view.State, error)
 	State(ctx context.Context, datacenter string) (view.State, error)
 	Below(ctx context.Context, datacenter, name string) bool
+	ServiceNames() (view.Names, error)
 	Zones(ctx context.Context) *dnszone.List
 	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }
@@ -373,6 +374,9 @@ func (w *Views) Service(ctx context.Context, dc, name string) (s *view.Service, 
 	}
 	return s, followedState(st, s != nil && catalog.AnyStale(s.Instances)), err
 }
+
+// ServiceNames lists the services of the local datacenter.
+func (w *Views) ServiceNames() (view.Names, error) { return w.deps.Own.ServiceNames() }
 
 // Endpoints looks up the mesh endpoints of a service. An empty dc means the local datacenter.
 func (w *Views) Endpoints(ctx context.Context, dc, service string) (s *view.Service, st view.State, err error) {

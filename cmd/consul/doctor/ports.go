@@ -38,6 +38,7 @@ func (p *checker) endpoints() []endpoint {
 	add("DNS over TLS", "ports.dns_tls", p.Addresses.DNSTLS, "tcp")
 	add("HTTP", "ports.http", p.Addresses.HTTP, "tcp")
 	add("HTTPS", "ports.https", p.Addresses.HTTPS, "tcp")
+	add("the steered port", "ports.http_steered", p.Addresses.Steered, "tcp")
 	add("gossip of the datacenter", "ports.serf_lan", []netip.AddrPort{p.Addresses.SerfLAN}, "udp", "tcp")
 	if p.Server.Enabled {
 		add("gossip between datacenters", "ports.serf_wan", []netip.AddrPort{p.Addresses.SerfWAN}, "udp", "tcp")

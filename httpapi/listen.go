@@ -1,0 +1,115 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"consul.internal/internal/tlsx"
+)
+
+// Port lists the addresses of one of the agent's HTTP ports.
+type Port struct {
+	Addrs   []string // "host:port"
+	Sockets []Socket
+	Secure  bool // with TLS
+}
+
+// Listener is an open address.
+type Listener struct {
+	net.Listener
+	Port string // the key in the block ports
+
+	server *http.Server
+	secure bool
+}
+
+// Open starts serving on all configured addresses. On error, it leaves no listener open.
+func (s *Server) Open(ctx context.Context) error {
+	cfg, routes := s.config(), s.Routes()
+	ordinary := sync.OnceValue(func() http.Handler { return s.handlerOf(routes) })
+	for _, p := range []struct {
+		key     string
+		port    Port
+		handler func() http.Handler
+	}{
+		{"http", Port{Addrs: cfg.Addrs, Sockets: cfg.Sockets}, ordinary},
+		{"https", Port{Addrs: cfg.SecureAddrs, Secure: true}, ordinary},
+		{"http_steered", cfg.Steered, func() http.Handler { return s.handlerOf(s.steeredRoutes(routes)) }},
+	} {
+		if len(p.port.Addrs)+len(p.port.Sockets) == 0 {
+			continue
+		}
+		if err := s.listen(ctx, p.key, p.port, p.handler()); err != nil {
+			for _, open := range s.listeners {
+				err = errors.Join(err, open.Close())
+			}
+			s.listeners, s.http = nil, nil
+			return fmt.Errorf("could not listen for HTTP (ports.%s, addresses.%[1]s, client_addr): %w", p.key, err)
+		}
+	}
+	for _, l := range s.listeners {
+		limited := s.limiter.Listen(l.Listener)
+		if l.secure {
+			limited = tlsx.NewListener(limited, s.deps.TLS)
+		}
+		s.wg.Go(func() {
+			if err := l.server.Serve(limited); !errors.Is(err, http.ErrServerClosed) {
+				s.log.Error("this agent no longer accepts HTTP requests at an address, because its listener failed; restart the agent",
+					zap.Stringer("address", l.Addr()), zap.Error(err))
+			}
+		})
+	}
+	return nil
+}
+
+// listen adds the server and the listeners of a port to s.
+func (s *Server) listen(ctx context.Context, key string, port Port, handler http.Handler) (err error) {
+	plainTimeout, secureTimeout := s.config().headerTimeouts()
+	server := s.newHTTP(ctx, handler, plainTimeout)
+	if port.Secure {
+		if server, err = s.newHTTPS(ctx, handler, secureTimeout); err != nil {
+			return err
+		}
+	}
+	s.http = append(s.http, server)
+	for _, addr := range port.Addrs {
+		l, err := s.listenTCP(ctx, addr)
+		if err != nil {
+			return err
+		}
+		s.listeners = append(s.listeners, Listener{l, key, server, port.Secure})
+	}
+	for _, socket := range port.Sockets {
+		l, err := socket.listen(ctx)
+		if err != nil {
+			return err
+		}
+		s.listeners = append(s.listeners, Listener{l, key, server, port.Secure})
+	}
+	return nil
+}
+
+func (s *Server) listenTCP(ctx context.Context, addr string) (net.Listener, error) {
+	if s.deps.Listen != nil {
+		return s.deps.Listen(ctx, addr)
+	}
+	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
+}
+
+// Listeners returns the open addresses with their ports.
+func (s *Server) Listeners() []Listener { return slices.Clone(s.listeners) }
+
+// Addrs returns the addresses that the server listens on.
+func (s *Server) Addrs() (addrs []net.Addr) {
+	for _, l := range s.listeners {
+		addrs = append(addrs, l.Addr())
+	}
+	return addrs
+}

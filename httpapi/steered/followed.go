@@ -1,0 +1,114 @@
+package steered
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
+)
+
+// followedIdle is how long a name counts after its last use. From then on, DNS may take over its subscription.
+const followedIdle = 2 * time.Minute
+
+// followed counts the names that listings keep subscribed. DNS shares the agent's subscriptions, and must not lose them to a proxy.
+type followed struct {
+	limit int
+
+	mu      sync.Mutex
+	used    map[followedName]time.Time
+	refused int // the size of the last list that was over the limit by itself
+	when    time.Time
+}
+
+type followedName struct{ datacenter, service string }
+
+func (l *lookup) name() followedName {
+	return followedName{catalog.Fold(l.datacenter), catalog.Fold(l.service)}
+}
+
+// admit refuses the lookup of a further name once the limit has been passed.
+func (f *followed) admit(l *lookup) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.used) > f.limit && f.used[l.name()].IsZero() {
+		return f.errLimit()
+	}
+	return nil
+}
+
+// note records a lookup. A name that does not exist has no subscription.
+func (f *followed) note(l *lookup) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.used == nil {
+		f.used = map[followedName]time.Time{}
+	}
+	if l.found != nil {
+		f.used[l.name()] = time.Now()
+	} else if l.err == nil {
+		delete(f.used, l.name())
+	}
+}
+
+// check returns an error if a list of so many names, or all lists together, are over the limit.
+func (f *followed) check(names int) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if names > f.limit {
+		f.refused, f.when = names, time.Now()
+	}
+	if len(f.used) > f.limit {
+		f.expire()
+	}
+	if max(names, len(f.used)) > f.limit {
+		return f.errLimit()
+	}
+	return nil
+}
+
+func (f *followed) expire() {
+	maps.DeleteFunc(f.used, func(_ followedName, at time.Time) bool { return time.Since(at) > followedIdle })
+}
+
+const limitRemedy = "give the proxies at this agent tokens that may read fewer services, or let them use a server's steered port"
+
+func (f *followed) errLimit() error {
+	return fault.Newf(fault.Unavailable, "the steered port lists at most %d names, including their remote targets, and there are more: %s",
+		f.limit, limitRemedy)
+}
+
+// PortStatus is the body of GET /v1/agent/steered-port.
+type PortStatus struct {
+	Names int // the names and remote targets that the port's lists have needed in the last two minutes
+	Limit int
+}
+
+// PortStatus says how near the lists of the steered port are to their limit.
+func (h *Handler) PortStatus() PortStatus {
+	f := &h.followed
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.expire()
+	st := PortStatus{len(f.used), f.limit}
+	if time.Since(f.when) < followedIdle {
+		st.Names = max(st.Names, f.refused)
+	}
+	return st
+}
+
+// Conditions warns from three quarters of the limit.
+func (s PortStatus) Conditions() (l condition.List) {
+	switch {
+	case s.Names > s.Limit:
+		l.Add(condition.Degraded, "proxies", limitRemedy,
+			"the steered port refuses to list the services, so proxies get no updates: it needs at least %d names, and the limit is %d", s.Names, s.Limit)
+	case s.Names > 0 && 4*s.Names >= 3*s.Limit:
+		l.Add(condition.Advice, "proxies", limitRemedy, "the steered port follows %d names, and refuses to list more than %d", s.Names, s.Limit)
+	case s.Names > 0:
+		l.Add(condition.OK, "proxies", "", "the steered port follows %d of at most %d names", s.Names, s.Limit)
+	}
+	return l
+}

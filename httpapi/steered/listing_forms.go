@@ -1,0 +1,61 @@
+package steered
+
+import (
+	"cmp"
+	"encoding/hex"
+	"slices"
+
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/filter"
+	"consul.internal/model/catalog"
+)
+
+// encodeServices gives res the body of /v1/catalog/services. A name has the tags of its local instances and of its answer.
+func encodeServices(res *result, q *question, answers []*result) {
+	services := make(map[string][]string, len(answers))
+	for _, a := range answers {
+		var instances []*catalog.Instance
+		if a.home != nil {
+			instances = slices.Clone(a.home.Instances)
+		}
+		for _, e := range a.entries {
+			instances = append(instances, e.Instance)
+		}
+		instances, err := q.matching(instances)
+		res.err = cmp.Or(res.err, err)
+		for _, i := range instances {
+			name := instances[0].Service.Name
+			services[name] = append(edge.List(services[name]), i.Service.Tags...)
+		}
+	}
+	for name, tags := range services {
+		slices.Sort(tags)
+		services[name] = slices.Compact(tags)
+	}
+	encode(res, services)
+}
+
+// SteeringCheck is the ID of the check whose output is a hash of all answers. Traefik's watch wakes only if the body changes, and
+// neither a weight nor an instance without checks would show in the other checks.
+const SteeringCheck = "_steering"
+
+// encodeChecks gives res the body of /v1/health/state/any.
+func encodeChecks(res *result, q *question, answers []*result, steering digest) {
+	type key struct{ datacenter, node, id, service string }
+	seen := map[key]bool{} // the checks of a node belong to each of its instances
+	var checks []*catalog.Check
+	for _, a := range answers {
+		for _, e := range a.entries {
+			for _, c := range e.Checks {
+				if k := (key{e.Node.Datacenter, c.Node, c.CheckID, c.ServiceName}); !seen[k] && q.selectsNode(e.Node) {
+					checks, seen[k] = append(checks, c), true
+				}
+			}
+		}
+	}
+	checks = append(checks, &catalog.Check{
+		CheckID: SteeringCheck, Name: "Steering", Status: catalog.Passing, Output: hex.EncodeToString(steering[:]), ServiceTags: []string{},
+	})
+	checks, res.err = filter.Slice(q.checkFilter, checks)
+	encode(res, edge.List(checks))
+}

@@ -1,0 +1,56 @@
+package view
+
+import (
+	"cmp"
+	"time"
+)
+
+// Names lists the services of a datacenter, including those that have only rules.
+type Names struct {
+	State
+	// Services is in no order. It may repeat a name, or contain a name that is gone.
+	Services []string
+	// Complete is set if no name was missing at the last contact with a server.
+	Complete bool
+	// Pushed is set if new names arrive by themselves.
+	Pushed bool
+	// Connected is set if a server could be asked for the names.
+	Connected bool
+}
+
+// ServiceNames returns the services that l's filter allows.
+func (l *Local) ServiceNames() (Names, error) {
+	lf := l.currentFilter()
+	st, err := l.state("", lf.session)
+	names := Names{State: st, Complete: true, Pushed: true}
+	if err = cmp.Or(err, lf.err); err != nil {
+		return names, err
+	}
+	for s := range l.dir.Services() {
+		if lf.filter.allowsAll() || lf.filter.Service(s.Name) {
+			names.Services = append(names.Services, s.Name)
+		}
+	}
+	return names, nil
+}
+
+// ServiceNames returns the services of the full copy, and those that were looked up. It never fails.
+func (m *Mirror) ServiceNames() (Names, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	names := Names{State: m.freshness(), Complete: m.full.proof != nil, Pushed: m.full.state == FullCurrent, Connected: m.upstream.connected()}
+	if names.Complete && (names.Pushed || !names.Connected) {
+		names.State = m.stateAt(m.full.proof, time.Now())
+	}
+	for s, n := range m.full.names {
+		if s.Kind == KindService {
+			names.Services = append(names.Services, n.service.Name)
+		}
+	}
+	for s, e := range m.entries {
+		if v := e.value.Load(); s.Kind == KindService && v != nil && v.service != nil && m.full.names[s] == nil {
+			names.Services = append(names.Services, v.service.Name)
+		}
+	}
+	return names, nil
+}
