@@ -65,10 +65,18 @@ func raw(t *testing.T, network, addr, text string) (int, string) {
 // page are rejected on every path, that a reload changes the allowed names, and that Unix
 // sockets accept any name.
 func TestStrangersPages(t *testing.T) {
+	t.Run("ordinary port", func(t *testing.T) { testStrangersPages(t, false) })
+	t.Run("steered port", func(t *testing.T) { testStrangersPages(t, true) })
+}
+
+func testStrangersPages(t *testing.T, steered bool) {
 	f := &fakeCaller{}
 	socket := filepath.Join(t.TempDir(), "http.sock")
 	s, addr := listening(t, f, func(c *Config) {
 		c.AllowedHosts, c.Domains, c.Sockets = nil, []string{"consul."}, []Socket{{Path: socket}}
+		if steered {
+			c.Steered, c.Addrs, c.Sockets = Port{Addrs: c.Addrs, Sockets: c.Sockets}, nil, nil
+		}
 		c.ResponseHeaders = map[string]string{"Access-Control-Allow-Origin": "*"}
 	})
 	for _, tt := range []struct {

@@ -35,10 +35,13 @@ type Reply struct {
 }
 
 // Do sends a request such as "PUT /v1/kv/a BODY" to the agent's HTTP port.
-func (n *Node) Do(request string, header http.Header) Reply {
+func (n *Node) Do(request string, header http.Header) Reply { return n.DoAt(URL, request, header) }
+
+// DoAt is like Do for another port of the machine.
+func (n *Node) DoAt(base, request string, header http.Header) Reply {
 	method, path, _ := strings.Cut(request, " ")
 	path, body, _ := strings.Cut(path, " ")
-	r, err := http.NewRequestWithContext(n.cluster.T.Context(), method, URL+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(n.cluster.T.Context(), method, base+path, strings.NewReader(body))
 	if err != nil {
 		return Reply{Body: err.Error()}
 	}

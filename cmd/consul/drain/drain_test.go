@@ -73,6 +73,7 @@ w\u001beb  2      1      stays
 app        1      1      moves in part to app in dc2
 Not shown: 1 service, because the list is limited or the token lacks service:read.
 Nowhere to go: 1 service. The drained instances stay in those answers.
+Programs that read port 8500 do not follow a drain: see docs/guides/proxies.md.
 Drain ab10 has started, and ends at 2001-01-01T00:00:00Z.
 `}, {
 		Args: strings.Fields("drain list"), Code: 2, Errs: "Datacenter far did not answer, so its drains are unknown.", ErrsPrefix: true,

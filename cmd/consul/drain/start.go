@@ -29,8 +29,8 @@ type result struct {
 
 func startCommand(a *command.App) *command.Command {
 	c := a.New("consul drain [options]", "Takes a zone, nodes or a datacenter out of the answers",
-		`Takes instances out of DNS, prepared queries and the mesh for a limited time. The health
-endpoints still list them. It needs operator:write.
+		`Takes instances out of DNS, prepared queries, the mesh and the steered port for a limited time.
+Programs that read port 8500 do not follow it. It needs operator:write.
 
 The command first shows what each service keeps. If all healthy instances of a name
 are drained, DNS keeps returning them.
@@ -87,6 +87,7 @@ are drained, DNS keeps returning them.
 		if *asJSON {
 			return c.JSON(result{preview, &d}, "    ")
 		}
+		c.Say("Programs that read port 8500 do not follow a drain: see docs/guides/proxies.md.")
 		c.Say("Drain %s has started, and ends at %s.", d.ID, d.Until.UTC().Format(time.RFC3339))
 		return nil
 	})

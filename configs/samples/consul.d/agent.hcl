@@ -49,6 +49,7 @@ ui_config {
 #   dns  = 8600                            # the systemd unit also allows port 53
 #   dns_tls = 853                          # DNS over TLS, with the certificate of tls.https
 #   http = 8500
+#   http_steered = 8510                    # for proxies that should follow drains and failover
 # }
 
 # dns_config {
