@@ -443,9 +443,35 @@ func TestFabioLike(t *testing.T) {
 	})
 }
 
-// TestTraefikLike does what Traefik does: it watches the list of services and the
-// passing instances of each, with stale reads, a filter and tags.
+// TestTraefikLike does what Traefik does with watch=true: it blocks on the list of services and on all checks. Then it reads
+// the instances of each name without a filter or an index, and judges their checks itself.
 func TestTraefikLike(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
+		_, n := lab.StartServer(t, "-dev")
+		c, h := n.Client.Catalog(), n.Client.Health()
+		_, index := listed(c.Services(nil))(t)
+		n.External(t, "app-1", "web", api.HealthPassing, "traefik.enable=true")
+		names, _ := listed(c.Services(&api.QueryOptions{WaitIndex: index}))(t)
+		if !slices.Contains(names["web"], "traefik.enable=true") {
+			t.Fatalf("the list is %v, want web with its tag", names)
+		}
+		for _, status := range []string{api.HealthCritical, api.HealthPassing} {
+			_, index = listed(h.State(api.HealthAny, nil))(t)
+			n.External(t, "app-1", "web", status, "traefik.enable=true")
+			checks, _ := listed(h.State(api.HealthAny, &api.QueryOptions{WaitIndex: index}))(t)
+			if got := checks.AggregatedStatus(); got != status {
+				t.Errorf("the checks are %s, want %s", got, status)
+			}
+			entries, _ := listed(h.Service("web", "", false, nil))(t)
+			if len(entries) != 1 || entries[0].Checks.AggregatedStatus() != status {
+				t.Errorf("the instances are %+v, want one that is %s", entries, status)
+			}
+		}
+	})
+}
+
+// TestFilteredWatches watches the list of services and the passing instances of one, with stale reads, a filter and tags.
+func TestFilteredWatches(t *testing.T) {
 	lab.Bubble(t, func(t *testing.T) {
 		_, n := lab.StartServer(t, "-dev")
 		stale := func(index uint64) *api.QueryOptions {
