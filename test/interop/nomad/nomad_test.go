@@ -36,37 +36,6 @@ const identities = `
     ttl = "1h"
   }`
 
-const config = `
-data_dir             = %q
-bind_addr            = "127.0.0.1"
-disable_update_check = true
-advertise {
-  http = "127.0.0.1"
-  rpc  = "127.0.0.1"
-  serf = "127.0.0.1"
-}
-server {
-  enabled          = true
-  bootstrap_expect = 1
-}
-client {
-  enabled           = true
-  cpu_total_compute = 2000
-  options = {
-    "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean"
-    "driver.allowlist"     = "raw_exec,exec"
-  }
-  %s
-}
-plugin "raw_exec" {
-  config { enabled = true }
-}
-consul {
-  address = "%s:8500"
-  token   = %q
-  %s
-}`
-
 // site is a Nomad beside a client agent.
 type site struct {
 	*testing.T
@@ -84,7 +53,7 @@ func open(t *testing.T, d *lab.Datacenter, agent *lab.Client, client string) *si
 	if d.Root != "" {
 		workloads = identities
 	}
-	file := lab.File(t, "nomad.hcl", fmt.Sprintf(config, s.data, client, s.agent.Addr, d.Token(t, "nomad", rules), workloads))
+	file := lab.NomadConfig(t, s.data, client, s.agent.Addr+":8500", d.Token(t, "nomad", rules), workloads)
 	s.nomad.Serve(t, "agent", "-config="+file)
 	s.named("http.nomad", 1)
 	s.named("nomad-client", 1)
