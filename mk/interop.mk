@@ -2,7 +2,7 @@
 
 # make interop NAME=x runs the target interop-x. Without NAME it runs these, which leaves out the long build of Traefik.
 INTEROP_DEFAULT := api mesh prometheus metrics keys dns ui identity nomad vault haproxy \
-	migration steering federation records resolver containers updates external kubernetes address terraform ansible
+	migration steering proxies federation records resolver containers updates external kubernetes address terraform ansible
 INTEROP_NAMES := $(sort $(shell sed -n 's/^interop-\([a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST)))
 # Only the command line counts, because some systems have the host's name in the environment variable NAME.
 INTEROP_CHOSEN := $(or $(if $(filter command line,$(origin NAME)),$(NAME)),$(INTEROP_DEFAULT))
@@ -63,6 +63,9 @@ interop-address: build ### share one address between two agents with BIRD and wi
 
 interop-steering: build ### count how glibc, Go, Node, dnsmasq and unbound follow weights and splits; zones, Sticky, drains (root; RUN=regexp)
 	@$(PROGRAMS) steering '$(RUN)'
+
+interop-proxies: build ### steer Traefik, a Nomad template and python-consul through drains, splits, failovers and an outage (root; RUN=regexp)
+	@$(PROGRAMS) proxies '$(RUN)'
 
 interop-records: build ### ask BIND and the product 100,000 random questions about the same DNS zones; an ALIAS through outages (root; RUN=regexp)
 	@$(PROGRAMS) records '$(RUN)'

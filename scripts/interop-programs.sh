@@ -2,10 +2,10 @@
 # Runs the tests of test/interop/NAME against a real program, in a network namespace that has
 # only loopback. It needs root.
 #
-#   scripts/interop-programs.sh address|containers|kubernetes|nomad|vault|haproxy|migration|steering|federation|records|resolver|terraform|updates [REGEXP]
+#   scripts/interop-programs.sh address|containers|kubernetes|nomad|proxies|vault|haproxy|migration|steering|federation|records|resolver|terraform|updates [REGEXP]
 #
 # SHORT=1 runs the tests at their small size.
-# A program comes from its variable (COMPOSE, NOMAD, VAULT, TOFU, OLD_CONSUL) or from PATH. Otherwise it is
+# A program comes from its variable (COMPOSE, NOMAD, PROMETHEUS, TRAEFIK, VAULT, TOFU, OLD_CONSUL) or from PATH. Otherwise it is
 # installed: with apt-get, or from conda-forge with micromamba into the user's cache.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -14,7 +14,8 @@ export CI=true PATH=$PATH:/usr/sbin CHECKPOINT_DISABLE=1 # a test that cannot ru
 # conda VARIABLE PROGRAM PACKAGE: exports the path of a program.
 conda() {
 	local path=${!1:-} dir=${XDG_CACHE_HOME:-$HOME/.cache}/consul-interop/$3
-	[ -n "$path" ] || [ "$2" = consul ] || path=$(command -v "$2" || true) # a consul on PATH may be this product
+	# A consul on PATH may be this product, and Debian's prometheus lacks consul_sd.
+	[ -n "$path" ] || [ "$2" = consul ] || [ "$2" = prometheus ] || path=$(command -v "$2" || true)
 	if [ -z "$path" ]; then
 		path=$dir/bin/$2
 		if [ ! -x "$path" ]; then
@@ -37,6 +38,13 @@ nomad)
 	conda NOMAD nomad nomad=1.11
 	debian containernetworking-plugins iptables busybox-static
 	within=./run.sh
+	;;
+proxies)
+	conda TRAEFIK traefik traefik=3.7
+	conda NOMAD nomad nomad=1.11
+	conda PROMETHEUS prometheus prometheus=2.34
+	debian python3-consul
+	within=../nomad/run.sh
 	;;
 vault) conda VAULT vault vault=1.21.4 ;;
 terraform)
@@ -76,7 +84,7 @@ migration)
 	conda OLD_CONSUL consul consul=1.7.3
 	debian patroni postgresql python3-consul
 	;;
-*) echo "unknown program $1: use address, containers, kubernetes, nomad, vault, haproxy, migration, steering, federation, records, resolver, terraform or updates" >&2 && exit 1 ;;
+*) echo "unknown program $1: use address, containers, kubernetes, nomad, proxies, vault, haproxy, migration, steering, federation, records, resolver, terraform or updates" >&2 && exit 1 ;;
 esac
 ${GO:-go} test -tags interop ${SHORT:+-short} -count=1 -v -timeout 30m -run "${2:-.}" \
 	-exec "unshare -n sh -c 'ip link set lo up && exec \"\$@\"' - ${within:-}" "./test/interop/$1" | grep --line-buffered -v '^=== '
