@@ -159,10 +159,10 @@ func CheckMeta(meta map[string]string, reserved string) (wrong []MetaMistake) {
 }
 
 // Undiscoverable reports whether a service name is invalid as a DNS label, and returns the tags
-// that are not valid DNS names.
+// that are not valid DNS names. A tag with "=" is a setting for another program, such as Traefik, and is not meant for DNS.
 func Undiscoverable(name string, tags []string) (bad bool, badTags []string) {
 	for _, tag := range tags {
-		if !catalog.ValidDNSName(tag) {
+		if !catalog.ValidDNSName(tag) && !strings.Contains(tag, "=") {
 			badTags = append(badTags, tag)
 		}
 	}
