@@ -47,14 +47,8 @@ func (h *Handler) adapt(ctx context.Context, n *resolve.Name, q *question, res *
 			return err
 		}
 	}
-	for _, s := range borrowers {
-		s.Name, s.Tags = q.Service, []string{}
-		if res.home != nil {
-			s.Name = res.home.Name
-		}
-		if res.home != nil && len(res.home.Instances) > 0 {
-			s.Tags = edge.List(res.home.Instances[0].Service.Tags)
-		}
+	if len(borrowers) > 0 {
+		h.lend(q, res, borrowers)
 	}
 	res.entries = slices.DeleteFunc(res.entries, func(e Entry) bool { return !hasTags(e.Instance, q.Switches) })
 	fillWeightTags(res.entries)
@@ -62,6 +56,32 @@ func (h *Handler) adapt(ctx context.Context, n *resolve.Name, q *question, res *
 		e.Checks = checksOf(e.Instance)
 	}
 	return nil
+}
+
+// lend gives instances the name that was asked for, and the tags of its first local instance that has tags. An instance in the answer
+// comes first: a drained or failing one may have outdated routes, and Traefik drops a router whose definitions differ.
+func (h *Handler) lend(q *question, res *result, borrowers []*catalog.Service) {
+	name, tags := q.Service, []string{}
+	var lenders []*catalog.Instance
+	for _, e := range res.entries {
+		if q.isLocal(e.Node.Datacenter) && catalog.EqualFold(e.target, q.Service) {
+			lenders = append(lenders, e.Instance)
+		}
+	}
+	if res.home != nil {
+		name, lenders = res.home.Name, append(lenders, res.home.Instances...)
+	}
+	if n := slices.IndexFunc(lenders, func(i *catalog.Instance) bool { return len(i.Service.Tags) > 0 }); n >= 0 {
+		tags = lenders[n].Service.Tags
+	}
+	for _, s := range borrowers {
+		if len(lenders) == 0 && len(s.Tags) > 0 && h.tagsLog.Allow(10*time.Minute) {
+			h.deps.Log.Warn("the steered port returns an instance without its tags, because the name has no local instance, "+
+				"and the instance is of another service or may be in a branch; see docs/guides/proxies.md",
+				zap.String("service", name), zap.String("instance", s.ID))
+		}
+		s.Name, s.Tags = name, tags
+	}
 }
 
 // trusts reports whether the instances of a datacenter keep their tags. A branch could take over another service's host with them.

@@ -67,6 +67,7 @@ type Handler struct {
 	followed    followed
 	serverNames atomic.Pointer[[]string] // the last result of Deps.ServerNames
 	tokenLog    logx.Throttle
+	tagsLog     logx.Throttle
 
 	mu       sync.Mutex
 	watches  map[digest]*watch                    // keyed by question.key; removed when no request uses the watch

@@ -144,6 +144,11 @@ func TestSteeredPortRewritesInstances(t *testing.T) {
 		p.want("P8: the list", `{"consul":[],"next":["next-route"],"old":[],"web":["web-route"]}`, allNames)
 		p.want("P8: the checks", "next/b[next-route] old/b[] web/a[web-route] web/b[web-route]", allChecks)
 		p.want("P8: a split", "web/a[web-route] web/b[web-route]", webHealth)
+		p.place("fra1", "web", "0", "critical", "former-route")
+		p.Consistently(lab.Freshness, "a failing instance lends no tags", p.sees("web/a[web-route] web/b[web-route]", webHealth))
+		p.place("fra1", "web", "0", "critical")
+		p.place("fra1", "web", "a", "critical", "web-route")
+		p.want("an instance without tags lends none", "web/b[web-route]", webHealth)
 	})
 }
 
