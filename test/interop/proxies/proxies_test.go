@@ -91,8 +91,10 @@ func (c client) gives(want shares) error {
 // await waits for clients that have just started.
 func (f *federation) await(what string, want shares, clients ...client) {
 	f.Helper()
+	began := time.Now()
 	for _, c := range clients {
 		harness.Eventually(f, what, func(context.Context) error { return c.gives(want) })
+		f.Logf("%s: %s is right after %v", what, c.name, time.Since(began).Round(time.Millisecond))
 	}
 }
 
