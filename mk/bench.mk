@@ -15,6 +15,9 @@ bench-table: build ### measure the table of docs/internals/performance.md again 
 bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS, FORMER)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
+bench-proxies: build ### measure what proxies cost on port 8500 and on the steered port, and DNS meanwhile (root for installing NSD; SERVICES, SECONDS_EACH)
+	GO=$(GO) PARTS=proxies scripts/bench-dns.sh $(BINARY)
+
 bench-mesh: build ### measure the built-in proxy beside HAProxy, and how fast denials and checks reach it (root; ROUNDS)
 	@GO=$(GO) scripts/interop-mesh.sh $(BINARY) 'Speed|Push|HundredServices'
 

@@ -6,7 +6,7 @@
 # go on meanwhile are paid by the same process: what they cost alone is printed.
 #
 #   scripts/bench-dns.sh BINARY     SECONDS_EACH, ROUNDS, NAMES (0 = not the large
-#                                   catalog) and PARTS (records, resolver, steering, one, latency, cluster, busy) in the
+#                                   catalog) and PARTS (records, resolver, steering, one, latency, cluster, busy, proxies) in the
 #                                   environment; FORMER is a binary that the part busy measures too
 set -euo pipefail
 
@@ -145,3 +145,4 @@ if [[ $parts == *one* ]]; then . "$here/bench-dns/one.sh"; fi
 if [[ $parts == *latency* ]]; then stop_all_but_echo; . "$here/bench-dns/latency.sh"; fi
 if [[ $parts == *cluster* ]]; then . "$here/bench-dns/cluster.sh"; fi
 if [[ $parts == *busy* ]]; then stop_all_but_echo; . "$here/bench-dns/busy.sh"; fi
+if [[ $parts == *proxies* ]]; then stop_all_but_echo; . "$here/bench-dns/proxies.sh"; fi

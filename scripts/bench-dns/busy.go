@@ -4,7 +4,7 @@
 //
 //	busy [flags] zone | fill | check | undrain | idle | changes | listings | snapshots | drains
 //
-// The last five are the loads. Each prints how many operations it has done.
+// The last five are the loads. Each prints how many operations it has done. See proxies.go for the load of the part "proxies".
 package main
 
 import (
@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	services, nodes  = 20000, 2000
+	nodes            = 2000
 	perTransaction   = 64
 	changesPerSecond = 150
 )
@@ -35,6 +35,7 @@ const (
 type bench struct {
 	server, agent, binary string
 	long                  time.Duration
+	services              int
 }
 
 func main() {
@@ -43,13 +44,14 @@ func main() {
 	flag.StringVar(&b.agent, "agent", "", "address of the agent whose answers must follow the drains")
 	flag.StringVar(&b.binary, "binary", "", "the program that starts the drains")
 	flag.DurationVar(&b.long, "for", 0, "how long a load lasts")
+	flag.IntVar(&b.services, "services", 20000, "number of services")
 	drains := flag.Bool("drains", false, "let check accept answers without the drained nodes")
 	flag.Parse()
 	log.SetFlags(0)
 	log.SetPrefix("busy " + flag.Arg(0) + ": ")
 	switch flag.Arg(0) {
 	case "zone":
-		zone()
+		b.zone()
 	case "fill":
 		b.fill()
 	case "check":
@@ -70,6 +72,8 @@ func main() {
 		fmt.Println(b.read(time.Second, "snapshot"))
 	case "drains":
 		fmt.Println(b.drain())
+	case "proxies":
+		b.proxies(flag.Args()[1:])
 	default:
 		log.Fatal("there is no such command")
 	}
@@ -90,9 +94,9 @@ func addresses(service int, drained []int) []string {
 	return all
 }
 
-func zone() {
+func (b bench) zone() {
 	fmt.Print("$ORIGIN consul.\n$TTL 0\n@ SOA ns hostmaster 1 3600 600 86400 0\n@ NS ns\nns A 127.0.0.1\n")
-	for s := range services {
+	for s := range b.services {
 		for _, a := range addresses(s, nil) {
 			fmt.Printf("s%d.service A %s\n", s, a)
 		}
@@ -109,7 +113,7 @@ func (b bench) fill() {
 	for n := range nodes {
 		ops = append(ops, fmt.Appendf(nil, `{"Node": {"Verb": "set", "Node": {"Node": "n%d", "Address": %q}}}`, n, address(n)))
 	}
-	for s := range services {
+	for s := range b.services {
 		ops = append(ops, instance(s, 0, 80), instance(s, 1, 80), instance(s, 2, 80))
 	}
 	for some := range slices.Chunk(ops, perTransaction) {
@@ -126,7 +130,7 @@ func (b bench) changes() (done int) {
 			break
 		}
 		<-time.After(due - time.Since(began))
-		b.transact(instance(rand.IntN(services), 0, 1+rand.IntN(9999)))
+		b.transact(instance(rand.IntN(b.services), 0, 1+rand.IntN(9999)))
 	}
 	return done
 }
@@ -182,7 +186,7 @@ func (b bench) undrain() {
 // await waits until the services that the drains touch are answered without exactly the given nodes.
 func (b bench) await(without []int) {
 	end, drained := time.Now().Add(5*time.Second), b.drained()
-	for s := range services {
+	for s := range b.services {
 		if len(addresses(s, drained)) == 3 {
 			continue
 		}
@@ -242,6 +246,7 @@ func (b bench) transact(ops ...json.RawMessage) {
 func (b bench) call(method, path string, body []byte, out io.Writer) {
 	req, err := http.NewRequest(method, "http://"+b.server+":8500/v1/"+path, bytes.NewReader(body))
 	must(err)
+	req.Header.Set("X-Consul-Token", os.Getenv("CONSUL_HTTP_TOKEN"))
 	req.Header.Set("Accept-Encoding", "identity") // Go's default would add the cost of gzip to each load.
 	resp, err := (&http.Client{Timeout: time.Minute}).Do(req)
 	must(err)

@@ -2,20 +2,8 @@
 # client agent. NSD is asked at the same time. It shares the machine's load but none of the agent's work.
 
 long=${SECONDS_EACH:-4} loads=(idle changes listings snapshots drains)
-(cd "$here/.." && ${GO:-go} build -o "$dir/busy" "$here/bench-dns/busy.go")
-fail() { echo "bench-dns: $*" >&2; exit 1; }
-busy() { "$dir/busy" -server "$net.21" -binary "$binary" -for "${long}s" "$@"; }
-busy zone >"$dir/busy.zone"
-start_nsd $nsd consul busy.zone
-[ ${#nsdpids[@]} != 0 ] || fail "the part busy needs NSD"
+. "$here/bench-dns/probe.sh"
 
-probe() { # name, address, port, process
-	"$dir/gen" -a "$2" -r 2000 -o "$dir/$1.replies" "$3" "$long" 1 s%d.service.consul $many "$4" >"$dir/$1.line"
-}
-p99() { # name of a probe, options of the check
-	grep -q 'lost 0$' "$dir/$1.line" || fail "answers were lost: $(cat "$dir/$1.line")"
-	busy "${@:2}" check <"$dir/$1.replies" && cut -d' ' -f6 "$dir/$1.line"
-}
 under_loads() { # which binary, role, last byte of the address, number of names to ask for
 	local many=$4 load worker peer ours theirs
 	for _ in 1 2 3; do "$dir/gen" -a "$net.$3" -w 64 -e 8600 30 1 s%d.service.consul $many "${pid[$2]}" >/dev/null; done
@@ -59,7 +47,6 @@ done
 middle() { # which binary, role, load, field: 4 = p99, 5 = NSD's, 6 = operations
 	grep "^$1 $2 $3 " "$dir/busy.rows" | cut -d' ' -f"$4" | sort -n | sed -n "$((rounds / 2 + 1))p"
 }
-goal() { awk -v a="$1" -v b="$2" -v most="$3" 'BEGIN { printf "%.2f (goal %s: %s)", a / b, most, (a <= most * b ? "met" : "missed") }'; }
 echo "medians of $rounds rounds, p99; NSD's counts as at least 250 us"
 less=
 for role in server client; do
