@@ -33,6 +33,9 @@ func (w *world) arguments(m *machine) []string {
 	} else {
 		args = append(args, w.handWritten(m)...)
 	}
+	if w.layout.Proxied {
+		args = append(args, "-hcl", fmt.Sprintf("ports { http_steered = %d }", steeredPort))
+	}
 	if m.restore != "" {
 		args = append(args, "-restore="+m.restore)
 	}

@@ -61,6 +61,9 @@ const (
 	renameStream
 	instanceRenameStream
 	moveStream
+	readerStream
+	listStream
+	steeredReaderStream
 )
 
 // generator returns the nth generator of a workload. It draws nothing from w.random, so that a new workload leaves the draws of saved
@@ -107,11 +110,14 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	case m.agent != agent || m.frozen || m.token != token || ctx.Err() != nil:
 	case err == nil && !w.judges(m, name):
 	case err != nil:
-		text := fmt.Sprintf("at %s the reply of %s for %s is invalid: %v", model.Clock(a.Asked), m.Name, name.Text, err)
-		w.failures = append(w.failures, Failure{Promise(model.G1), text})
+		w.failures = append(w.failures, Failure{Promise(model.G1), invalidReply(m, &a, err)})
 	default:
 		w.record.Answers = append(w.record.Answers, a)
 	}
+}
+
+func invalidReply(m *machine, a *model.Answer, err error) string {
+	return fmt.Sprintf("at %s the reply of %s for %s is invalid: %v", model.Clock(a.Asked), m.Name, a.Name.Text, err)
 }
 
 // judges reports whether a machine's answer for a name has a meaning. That takes a token, and the resolvers and prepared queries of

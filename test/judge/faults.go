@@ -51,7 +51,7 @@ func (w *world) killed(kind string, ms ...*machine) undo {
 func (w *world) frozen(kind string, ms ...*machine) undo {
 	freeze := func(m *machine) {
 		m.host.Freeze()
-		w.change(func() { m.frozen = true })
+		w.change(func() { m.frozen, m.freezes = true, m.freezes+1 })
 	}
 	thaw := func(m *machine) {
 		m.host.Thaw()

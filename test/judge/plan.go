@@ -38,6 +38,8 @@ type Layout struct {
 	Zoneless   []model.Datacenter `json:",omitempty"` // those whose replication token lacks dns_zone
 	Asked      bool               `json:",omitempty"` // the catalogs change, and every agent is asked for names
 	Steered    bool               `json:",omitempty"` // so do traffic policies and drains
+	Proxied    bool               `json:",omitempty"` // the names are also read on the steered port
+	Listed     bool               `json:",omitempty"` // so are its lists, at some agents
 	Enrolled   bool               `json:",omitempty"` // "consul init" and "consul enroll" build it, and the linked sites are branches
 }
 
@@ -74,6 +76,7 @@ func (l *Layout) large() (found []model.Datacenter) {
 func Draw(seed uint64, rounds int) Plan {
 	r := rand.New(rand.NewPCG(seed, 1))
 	p := Plan{Seed: seed, Layout: drawLayout(r)}
+	p.drawReaders()
 	var overlapping, episodes []kind
 	for len(overlapping) == 0 {
 		overlapping, episodes = nil, nil
@@ -104,6 +107,14 @@ func Draw(seed uint64, rounds int) Plan {
 		p.Rounds = append(p.Rounds, round)
 	}
 	return p
+}
+
+// drawReaders gives readers of the steered port to half of the plans with askers, and lists to half of those. It has its own
+// generator, so that the steps of a seed do not depend on it.
+func (p *Plan) drawReaders() {
+	r := rand.New(rand.NewPCG(p.Seed, 3))
+	p.Layout.Proxied = p.Layout.Asked && r.IntN(2) == 0
+	p.Layout.Listed = p.Layout.Proxied && r.IntN(2) == 0
 }
 
 func drawFocus(r *rand.Rand, l *Layout) model.Datacenter {

@@ -57,6 +57,10 @@ func (l *Layout) check() error {
 		return fmt.Errorf("the layout's Enrolled rules out Zoneless, and needs the Hub 0")
 	case l.Steered && !l.Asked:
 		return fmt.Errorf("the layout's Steered needs Asked")
+	case l.Proxied && !l.Asked:
+		return fmt.Errorf("the layout's Proxied needs Asked")
+	case l.Listed && !l.Proxied:
+		return fmt.Errorf("the layout's Listed needs Proxied")
 	}
 	return nil
 }

@@ -22,6 +22,7 @@ func DrawShort(seed uint64) Plan {
 	r := rand.New(rand.NewPCG(seed, 2))
 	event, _ := kindNamed(pick(r, append(rareKinds(), queryOutage, queryOutage, queryOutage)))
 	p := Plan{Seed: seed, Layout: drawSmallLayout(r, func(l *Layout) bool { return event.fits(l) && (l.Asked || event.name != queryOutage) })}
+	p.drawReaders()
 	overlapping := slices.DeleteFunc(weighted(kinds(), &p.Layout), func(k kind) bool { return k.class == episode })
 	var steps []Step
 	for range 2 + r.IntN(7) {

@@ -108,6 +108,12 @@ func (w *world) run() {
 		w.startSteering(ctx, &users)
 		w.startSteeredAskers(ctx, &users)
 	}
+	if w.layout.Proxied {
+		w.startReaders(plain, &users)
+	}
+	if w.layout.Proxied && w.layout.Steered {
+		w.startSteeredReaders(ctx, &users)
+	}
 	w.startPrograms(ctx, &users)
 	w.startRegistrations(ctx, &users)
 	time.Sleep(warmUp)

@@ -55,6 +55,9 @@ func (w *world) build() {
 		for _, q := range w.namer(dc).queries() {
 			w.must(server, http.MethodPost, "/v1/query", q)
 		}
+		if w.layout.hasLocalReaders() {
+			w.createLocalReader(dc)
+		}
 	}
 	w.await(w.complete)
 	w.awaitLinks()

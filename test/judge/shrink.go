@@ -25,6 +25,9 @@ func Shrink(p Plan, fails func(Plan) (Plan, bool)) Plan {
 			}
 		}
 	}
+	if p.Layout.Proxied {
+		try(func(q *Plan) { q.Layout.Proxied, q.Layout.Listed = false, false })
+	}
 	if p.Layout.Asked {
 		try(func(q *Plan) { q.Layout.Asked, q.Layout.Steered = false, false })
 	}

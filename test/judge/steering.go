@@ -244,14 +244,16 @@ func (c *changer) storePolicy(random *rand.Rand, name string, policy *model.Poli
 	}{"traffic-policy", name, object{"number": number}, policy})
 }
 
-// steered returns the steered names. Each lists all targets to which a policy can lead it, its own one first.
+// open returns a steered name without a datacenter. It lists all targets to which a policy can lead it, its own one first.
+func (n namer) open(form, text string, t model.Target) *model.Name {
+	name := n.across(n.failoverList(), model.Steered, form, text, t)
+	t.Service = canary
+	name.Targets = append(name.Targets, n.across(n.failoverList(), model.Steered, "", "", t).Targets...)
+	return name
+}
+
+// steered returns the steered names.
 func (n namer) steered() []*model.Name {
-	open := func(form, text string, t model.Target) *model.Name {
-		name := n.across(n.failoverList(), model.Steered, form, text, t)
-		t.Service = canary
-		name.Targets = append(name.Targets, n.across(n.failoverList(), model.Steered, "", "", t).Targets...)
-		return name
-	}
 	spelled := func(service string, dc model.Datacenter) *model.Name {
 		return &model.Name{
 			Text: fmt.Sprintf("%s.service.%s.consul.", service, dc), Form: "steered, with its datacenter",
@@ -259,9 +261,9 @@ func (n namer) steered() []*model.Name {
 		}
 	}
 	return []*model.Name{
-		open("steered", shop+".service", model.Target{Service: shop}),
-		open("steered", mail+".service", model.Target{Service: mail}),
-		open("steered, with a tag", "main."+shop+".service", model.Target{Service: shop, Tag: "main"}),
+		n.open("steered", shop+".service", model.Target{Service: shop}),
+		n.open("steered", mail+".service", model.Target{Service: mail}),
+		n.open("steered, with a tag", "main."+shop+".service", model.Target{Service: shop, Tag: "main"}),
 		spelled(shop, n.own), spelled(shop, (n.own+1)%n.datacenters), spelled(mail, (n.own+2)%n.datacenters),
 	}
 }

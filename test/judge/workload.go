@@ -39,6 +39,8 @@ func address(dc model.Datacenter, block, n int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(dc + 1), byte(block + n/256), byte(n)})
 }
 
+func datacenterOf(addr netip.Addr) model.Datacenter { return model.Datacenter(addr.As4()[1] - 1) }
+
 func jobAddress(m *machine) netip.Addr { return address(m.DC, jobBlock, m.index+1) }
 
 // startWorkload changes the catalogs until ctx is done.
@@ -159,14 +161,23 @@ func (c *changer) registerAs(random *rand.Rand, id, service string, place int) {
 		"Tags": []string{pick(random, []string{"main", "spare"})}, "Meta": object{"version": pick(random, []string{"v1", "v2", "v2"})},
 	}
 	if place == 0 {
-		instance["Name"], instance["Check"] = service, object{"CheckID": id, "TTL": "24h", "Status": "passing"}
+		instance["Name"], instance["Check"] = service, c.check(instance, object{"TTL": "24h"})
 		c.put(c.clients(c.dc)[0], "/v1/agent/service/register", instance)
 		return
 	}
 	instance["Service"] = service
 	body := externalNode(place)
-	body["Service"], body["Check"] = instance, object{"CheckID": id, "Name": id, "ServiceID": id, "Status": "passing"}
+	body["Service"], body["Check"] = instance, c.check(instance, object{"Name": id, "ServiceID": id})
 	c.put(pick(random, c.all(c.dc)), "/v1/catalog/register", body)
+}
+
+// check completes the passing check of an instance. A list of checks shows no addresses, so its readers find them in the notes.
+func (c *changer) check(instance, check object) object {
+	check["CheckID"], check["Status"] = instance["ID"], "passing"
+	if c.layout.Listed {
+		check["Notes"] = instance["Address"]
+	}
+	return check
 }
 
 func (c *changer) fail(through *machine, service string, place int) {

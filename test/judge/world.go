@@ -129,6 +129,7 @@ type machine struct {
 	departing      bool   // the agent is leaving, or has lost its address
 	token          string // for DNS; empty on a new server that has none yet
 	starts, resets int
+	freezes        int
 	announced      time.Duration // when the agent announced the restart that it is in, or 0
 	leads          bool          // in the last scene
 	joins          []string      // the addresses in its retry_join

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -45,7 +46,7 @@ func (t *trial) agreement() *Violation {
 	if t.Asked-quiet.from < quietAfter || t.Stale || t.Failed {
 		return nil
 	}
-	key := peers{change: quiet.value, dc: t.own, name: t.Name.ID()}
+	key := peers{change: quiet.value, dc: t.own, name: cmp.Or(t.Name.Twin, t.Name.ID())}
 	scene := t.Scenes[sort.Search(len(t.Scenes), func(i int) bool { return t.Scenes[i].At > t.Done })-1]
 	for s, agent := range t.Agents {
 		if agent.Server && agent.DC == t.own && scene.Machines[t.Agent].Calls.Has(s) {

@@ -29,7 +29,7 @@ func (t *trial) failure() *Violation {
 		return nil
 	}
 	if !slices.ContainsFunc(t.targets, t.mustKeep) {
-		former := t.memories[asked{t.Agent, t.self.resets.at(t.self.resets.at(t.Done).from - 1).value, t.Name.ID()}]
+		former := t.memories[asked{t.Agent, t.self.resets.at(t.self.resets.at(t.Done).from - 1).value, t.Name.ID(), t.Token}]
 		t.exempt(NewDisk, t.memory.answered == always && former != nil && former.answered != always)
 		return nil
 	}
@@ -47,7 +47,8 @@ func (t *trial) mustKeep(x *target) bool {
 	return !t.exempt(EmptiedName, x.history.some(min(since, x.heard), t.Done, empty)) &&
 		!t.exempt(DatacenterGone, x.forgotten) &&
 		!t.exempt(TokenRefused, t.wasRefused(since)) &&
-		!t.exempt(UnsavedName, !saved && t.crashedBeforeSave(x, since))
+		!t.exempt(UnsavedName, !saved && t.crashedBeforeSave(x, since)) &&
+		!t.exempt(ReaderUnchecked, t.lostRights(since))
 }
 
 // wasRefused reports whether a datacenter on which the name may depend has refused the agent's token since a time. A remote name may
@@ -213,7 +214,7 @@ func (t *trial) union() *Violation {
 // currency checks that an answer is neither stale nor an error while the servers that it depends on can
 // be reached, and that a lost datacenter causes no error while another target has instances.
 func (t *trial) currency() *Violation {
-	if !t.Stale && !t.Failed {
+	if (!t.Stale && !t.Failed) || t.restsOnUnsettled() {
 		return nil
 	}
 	// These names depend on definitions in the own datacenter, or on its list of the other ones.

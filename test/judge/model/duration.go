@@ -4,7 +4,7 @@ import "slices"
 
 // duration judges the time that a DNS answer took, by G1.
 func (t *trial) duration() *Violation {
-	if t.Name.HTTP {
+	if t.Name.HTTP || t.Name.Route != 0 {
 		return nil
 	}
 	t.apply(G1)

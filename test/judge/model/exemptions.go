@@ -27,7 +27,9 @@ const (
 	NewOrder          Exemption = "a new order of the datacenters"
 	NewServer         Exemption = "a new server learns the datacenters"
 	NoOtherDatacenter Exemption = "a server knows no other datacenter"
+	OmittedName       Exemption = "a list omits an unknown name"
 	OneQueryResult    Exemption = "one result for each prepared query"
+	ReaderUnchecked   Exemption = "a restart drops a reader's rights"
 	RebuiltServer     Exemption = "a rebuilt server cannot register"
 	Rejoining         Exemption = "an agent joins after a leave"
 	RestoredHealth    Exemption = "a backup has the health of its time"
@@ -167,9 +169,17 @@ func AnswerExemptions() []Terms {
 		Condition: "A server that is meant to have other datacenters, and knows none, denies none.",
 		Permit:    "R1: not knowing is SERVFAIL.",
 	}, {
+		Name: OmittedName, Until: "the agent must be able to answer the name",
+		Condition: "A list of the steered port omits a name that has instances, and for which an error would be right.",
+		Permit:    "The stated limit of the steered port.",
+	}, {
 		Name: OneQueryResult, Until: "the query has had a current result from that target again",
 		Condition: "A prepared query that returns to an earlier failover target has older stale instances than it once had from there.",
 		Permit:    "docs/reference/queries.md: an agent keeps the last result of a name.",
+	}, {
+		Name: ReaderUnchecked, Until: "a server can be reached, or the port has answered the name again",
+		Condition: "A known name fails on the steered port after a restart of the agent.",
+		Permit:    "The stated limit of the steered port: with ACLs, G2 does not cover a restart.",
 	}, {
 		Name: RebuiltServer, Limit: restoreLimit,
 		Condition: "A server is missing from the answers during the rebuild of its datacenter, which has no copies of the tokens, or " +

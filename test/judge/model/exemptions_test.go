@@ -18,6 +18,8 @@ func exemptionPairs() map[Exemption][]pair {
 	failover, nearest := &Name{Text: "failover", Targets: targets}, &Name{Text: "any", Mode: Nearest, Targets: targets}
 	nowhere, app := &Name{Text: "dc9"}, &Name{Text: "app", Targets: []Target{{DC: dc1, Service: PresenceService}}}
 	steered := Name{Text: "web.dc2", Mode: Steered, Spelled: true, Targets: targets[1:2]}
+	onPort := func(r Route) *Name { return &Name{Text: "port", Route: r, Targets: targets[1:2]} }
+	health, state, services := onPort(HealthRoute), onPort(StateRoute), onPort(ServicesRoute)
 	in2, in3 := ip(dc2, 1), ip(dc3, 1)
 	// staleAfter changes the scene at 30 s, and gives a stale answer at x.
 	staleAfter := func(change func(*Scene)) func(*story, float64) {
@@ -134,6 +136,16 @@ func exemptionPairs() map[Exemption][]pair {
 			s.restart(200, s1, 1, s3)
 			s.says(x, nowhere).Failed = true
 		}}},
+		OmittedName: {{40, 20, func(s *story, x float64) {
+			s.cut(30, s2)
+			s.says(x, state)
+		}}, {0, 1, func(s *story, x float64) {
+			if x > 0 {
+				s.says(20, services).Listed = true
+			}
+			s.cut(30, s2)
+			s.says(40, services).Stale = true
+		}}},
 		OneQueryResult: {{3, 2, func(s *story, x float64) {
 			query := &Name{Text: "query", Query: true, Targets: targets}
 			s.has(10, dc2, "web", 2)
@@ -144,6 +156,17 @@ func exemptionPairs() map[Exemption][]pair {
 			}
 			s.cut(37, s2, s3)
 			s.says(50, query, in2).Stale = true
+		}}},
+		ReaderUnchecked: {{20, 35, func(s *story, x float64) {
+			s.restart(30, client, 0, client)
+			s.says(x, health, in2).Stale = x > 30
+			s.says(40, health).Failed = true
+		}}, {32, 40, func(s *story, x float64) {
+			s.says(20, health, in2)
+			s.restart(30, client, 0)
+			s.last().Machines[client].Calls = 0
+			s.restart(31, client, 0)
+			s.says(x, health).Failed = true
 		}}},
 		RebuiltServer: {{0, 1, func(s *story, x float64) {
 			s.has(0, dc1, PresenceService, 102)

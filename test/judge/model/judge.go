@@ -60,8 +60,7 @@ func Judge(r *Record) *Verdict {
 	}
 	v := &Verdict{Judged: map[Rule]int{}, Exempted: map[Exemption]int{}, judge: j}
 	for i := range r.Answers {
-		t := j.newTrial(&r.Answers[i])
-		wrong := t.run()
+		t, wrong := j.try(&r.Answers[i])
 		for _, rule := range t.applied {
 			v.Judged[rule]++
 		}

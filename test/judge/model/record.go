@@ -173,6 +173,15 @@ type Name struct {
 	SRV bool
 	// Client is the EDNS client subnet of a client whose home is the first target's datacenter; optional.
 	Client netip.Addr
+
+	// Route is set for a name on the steered port, and so are the fields below.
+	Route Route
+	// Service is the name that the reader looks for.
+	Service string
+	// Twin is the ID of the DNS name that must have the same instances (R4); optional.
+	Twin string
+	// LocalToken reports that the reader gets no failover. Targets then has only the own datacenter.
+	LocalToken bool
 }
 
 // ID identifies the name among those of one agent.
@@ -202,6 +211,8 @@ type Answer struct {
 	Addrs       []netip.Addr       // sorted
 	Weights     map[netip.Addr]int // of SRV records
 	Status      string             // as the agent gave it, for people
+	Token       string             // the agent's DNS token during a read of the steered port
+	Listed      bool               // the reply of ServicesRoute has the name
 }
 
 func (a *Answer) String() string {

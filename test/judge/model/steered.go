@@ -299,6 +299,8 @@ func (t *trial) options(x *target) []knowledge {
 	}
 	if !x.settled && !known {
 		x.options = append(x.options, knowledge{unknown: true})
+	} else if !x.settled && t.lostRights(shown) {
+		x.options = append(x.options, knowledge{unknown: true, exemption: ReaderUnchecked})
 	}
 	if x.absent || (x.forgotten && (t.Stale || notEmpty(t.Addrs))) {
 		x.options = append(x.options, knowledge{exemption: DatacenterGone})

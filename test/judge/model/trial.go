@@ -23,7 +23,7 @@ type trial struct {
 // asked identifies a name at an agent, until the agent forgets its names.
 type asked struct {
 	agent, resets int
-	name          string
+	name, token   string
 }
 
 // interest is a service or node that the agents of a datacenter are asked for, by any name.
@@ -75,7 +75,7 @@ type target struct {
 
 func (j *judge) newTrial(a *Answer) *trial {
 	t := &trial{judge: j, Answer: a, own: j.Agents[a.Agent].DC, self: &j.agents[a.Agent]}
-	key := asked{a.Agent, t.self.resets.at(a.Done).value, a.Name.ID()}
+	key := asked{a.Agent, t.self.resets.at(a.Done).value, a.Name.ID(), a.Token}
 	if j.memories[key] == nil {
 		j.memories[key] = &memory{answered: always, shown: map[Target]time.Duration{}, askedSettled: map[Target]time.Duration{}}
 		j.memories[key].history, j.memories[key].displaced = map[Target][]time.Duration{}, map[Target]bool{}
@@ -171,7 +171,7 @@ func (t *trial) remember(right bool) {
 		return
 	}
 	t.memory.answered, t.memory.sources = always, nil
-	if notEmpty(t.Addrs) {
+	if notEmpty(t.Addrs) || t.Listed {
 		t.memory.answered = t.Asked
 	}
 	for i, x := range t.targets {
@@ -179,7 +179,7 @@ func (t *trial) remember(right bool) {
 			t.memory.sources = append(t.memory.sources, x.Target)
 		}
 		// An agent need not look at the targets after the one that has instances.
-		needed := t.source == nil || x == t.source || i == 0 || (t.Name.Mode == InOrder && i < slices.Index(t.targets, t.source))
+		needed := (t.source == nil && !t.Listed) || x == t.source || i == 0 || (t.Name.Mode == InOrder && i < slices.Index(t.targets, t.source))
 		if x.settled && needed {
 			t.memory.askedSettled[x.Target] = t.Asked
 		}
@@ -246,6 +246,9 @@ func (t *trial) wrong(rule Rule, what, detail string) *Violation {
 func (t *trial) run() *Violation {
 	if t.Name.Mode == Steered {
 		return cmp.Or(t.steered(), t.duration())
+	}
+	if t.Listed {
+		return cmp.Or(t.listing(), t.currency())
 	}
 	content := t.choice
 	switch {

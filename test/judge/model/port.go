@@ -1,0 +1,77 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// This file has the rules in which the steered port differs from DNS.
+
+// Route is a kind of request on the steered port. The zero value stands for DNS and for prepared queries.
+type Route int
+
+const (
+	// HealthRoute returns the instances of one name.
+	HealthRoute Route = iota + 1
+	// StateRoute returns the checks of all names. Its reply counts as one Answer for each name.
+	StateRoute
+	// ServicesRoute is like StateRoute, but shows only whether a name exists.
+	ServicesRoute
+)
+
+// IsList reports whether a reply covers all names.
+func (r Route) IsList() bool { return r == StateRoute || r == ServicesRoute }
+
+// try judges an answer. A list omits a name that is empty, and also one that cannot be answered. So an omission is right
+// if a denial or an error would be.
+func (j *judge) try(a *Answer) (*trial, *Violation) {
+	t := j.newTrial(a)
+	wrong := t.run()
+	if !a.Name.Route.IsList() || a.Failed || a.Listed || notEmpty(a.Addrs) || wrong == nil {
+		return t, wrong
+	}
+	failed := *a
+	failed.Failed = true
+	if other := j.newTrial(&failed); other.exempt(OmittedName, other.run() == nil) {
+		return other, nil
+	}
+	return t, wrong
+}
+
+// listing judges a name in the list of services. That list includes local services whose instances all fail. The catalogs of the
+// record lack those, so the run asks only for services that cannot fail, and for PresenceService, which always exists.
+func (t *trial) listing() *Violation {
+	t.apply(R3)
+	for _, x := range t.targets {
+		known := t.mayBeOld(x) && x.history.some(x.heard-fresh, t.Done, notEmpty)
+		if known || t.current(x, notEmpty) || x.Service == PresenceService {
+			if len(t.targets) == 1 {
+				t.source = x
+			}
+			return nil
+		}
+	}
+	return t.wrong(R3, "a listed name has no instances", "")
+}
+
+// restsOnUnsettled reports whether a datacenter that is not a target may have caused the stale mark or the error. A list has one mark
+// for all names. With a local token, the agent tries the failover of an empty name before it finds that the token is not valid there.
+func (t *trial) restsOnUnsettled() bool {
+	sharesMark := t.Name.Route.IsList() && !t.Failed
+	triesFailover := t.Name.LocalToken && empty(t.Addrs) && slices.ContainsFunc(t.targets, t.mayBeEmpty)
+	if !sharesMark && !triesFailover {
+		return false
+	}
+	for dc := range t.datacenters() {
+		lost := dc != t.own && (t.self.mayBeLost(dc, t.Asked) || t.self.mayBeLost(dc, t.Done))
+		if lost || !t.self.settled(dc, t.Asked, t.Done) {
+			return true
+		}
+	}
+	return t.mayLackDatacenters()
+}
+
+// lostRights reports whether the agent has restarted since it answered a reader of the port, and so has lost that reader's rights.
+func (t *trial) lostRights(answered time.Duration) bool {
+	return t.Name.Route != 0 && t.self.starts.at(t.Done).from > answered
+}
