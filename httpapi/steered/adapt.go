@@ -58,24 +58,45 @@ func (h *Handler) adapt(ctx context.Context, n *resolve.Name, q *question, res *
 	return nil
 }
 
-// lend gives instances the name that was asked for, and the tags of its first local instance that has tags. An instance in the answer
-// comes first: a drained or failing one may have outdated routes, and Traefik drops a router whose definitions differ.
-func (h *Handler) lend(q *question, res *result, borrowers []*catalog.Service) {
-	name, tags := q.Service, []string{}
-	var lenders []*catalog.Instance
+// lender returns the local instance whose tags other instances borrow. It is the first one, unless the instances differ. A drained or
+// failing instance may have outdated routes, and Traefik drops a router whose definitions differ.
+func lender(q *question, res *result) *catalog.Instance {
+	var home steer.Target
+	if rules := res.home.Rules; rules != nil {
+		home.Drains = steer.InEffect(rules.Drains, time.Now(), false)
+	}
+	answered := map[[2]string]bool{}
 	for _, e := range res.entries {
-		if q.isLocal(e.Node.Datacenter) && catalog.EqualFold(e.target, q.Service) {
-			lenders = append(lenders, e.Instance)
+		answered[[2]string{e.Node.Name, e.Service.ID}] = q.isLocal(e.Node.Datacenter)
+	}
+	rank := func(i *catalog.Instance) (n int) {
+		hasRoutes := slices.ContainsFunc(i.Service.Tags, func(tag string) bool {
+			return strings.Contains(tag, "=") && !strings.HasSuffix(tag, ".enable=false")
+		})
+		for _, better := range []bool{ // the most important first
+			hasRoutes, len(i.Service.Tags) > 0, answered[[2]string{i.Node.Name, i.Service.ID}], i.Status() == catalog.Passing, home.DrainOf(i) == nil,
+		} {
+			n *= 2
+			if better {
+				n++
+			}
 		}
+		return n
 	}
+	return slices.MaxFunc(res.home.Instances, func(a, b *catalog.Instance) int { return rank(a) - rank(b) })
+}
+
+// lend gives instances the name that was asked for, and the tags of a local instance.
+func (h *Handler) lend(q *question, res *result, borrowers []*catalog.Service) {
+	name, tags, isLocal := q.Service, []string{}, res.home != nil && len(res.home.Instances) > 0
 	if res.home != nil {
-		name, lenders = res.home.Name, append(lenders, res.home.Instances...)
+		name = res.home.Name
 	}
-	if n := slices.IndexFunc(lenders, func(i *catalog.Instance) bool { return len(i.Service.Tags) > 0 }); n >= 0 {
-		tags = lenders[n].Service.Tags
+	if isLocal {
+		tags = edge.List(lender(q, res).Service.Tags)
 	}
 	for _, s := range borrowers {
-		if len(lenders) == 0 && len(s.Tags) > 0 && h.tagsLog.Allow(10*time.Minute) {
+		if !isLocal && len(s.Tags) > 0 && h.tagsLog.Allow(10*time.Minute) {
 			h.deps.Log.Warn("the steered port returns an instance without its tags, because the name has no local instance, "+
 				"and the instance is of another service or may be in a branch; see docs/guides/proxies.md",
 				zap.String("service", name), zap.String("instance", s.ID))

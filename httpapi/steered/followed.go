@@ -1,6 +1,7 @@
 package steered
 
 import (
+	"crypto/sha256"
 	"maps"
 	"sync"
 	"time"
@@ -19,8 +20,9 @@ type followed struct {
 
 	mu      sync.Mutex
 	used    map[followedName]time.Time
-	refused int // the size of the last list that was over the limit by itself
+	refused int // the present size of the last list that was over the limit by itself
 	when    time.Time
+	caller  digest // of the token of that list
 }
 
 type followedName struct{ datacenter, service string }
@@ -54,11 +56,11 @@ func (f *followed) note(l *lookup) {
 }
 
 // check returns an error if a list of so many names, or all lists together, are over the limit.
-func (f *followed) check(names int) error {
+func (f *followed) check(token string, names int) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if names > f.limit {
-		f.refused, f.when = names, time.Now()
+	if caller := sha256.Sum256([]byte(token)); names > f.limit || caller == f.caller {
+		f.refused, f.when, f.caller = names, time.Now(), caller
 	}
 	if len(f.used) > f.limit {
 		f.expire()

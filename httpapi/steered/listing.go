@@ -101,7 +101,7 @@ func (h *Handler) answerAll(ctx context.Context, q *question, res *result) (answ
 	if err != nil {
 		return nil, err
 	}
-	if err := h.followed.check(len(names)); err != nil {
+	if err := h.followed.check(q.Token, len(names)); err != nil {
 		return nil, err
 	}
 	var failure error
@@ -122,7 +122,7 @@ func (h *Handler) answerAll(ctx context.Context, q *question, res *result) (answ
 	if _, err := h.reader(waiting, q, q.Token); err != nil {
 		return nil, err
 	}
-	if err := h.followed.check(len(names)); err != nil || len(answers) > 0 {
+	if err := h.followed.check(q.Token, len(names)); err != nil || len(answers) > 0 {
 		return answers, err
 	}
 	return nil, cmp.Or(failure, h.doubtEmptyList(waiting, q, who))

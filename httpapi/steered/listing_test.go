@@ -52,5 +52,9 @@ func TestRemoteTargetsCountTowardsTheLimit(t *testing.T) {
 		l.steer("dc1", nil)
 		time.Sleep(followedIdle + time.Second)
 		want("after the failover", condition.Advice)
+		l.add("dc1", 6, "a", named("e"))
+		want("five names", condition.Degraded)
+		l.add("dc1", 6, "a", named("e"), func(i *catalog.Instance) { i.Service.Name = "d" })
+		want("four names again", condition.Advice)
 	})
 }

@@ -149,6 +149,11 @@ func TestSteeredPortRewritesInstances(t *testing.T) {
 		p.place("fra1", "web", "0", "critical")
 		p.place("fra1", "web", "a", "critical", "web-route")
 		p.want("an instance without tags lends none", "web/b[web-route]", webHealth)
+		p.entry("traffic-policy", "web", `"Split": [{"Weight": 0}, {"Weight": 100, "Service": "next"}]`)
+		p.place("fra1", "web", "0", "passing", "v1")
+		p.place("fra1", "web", "a", "critical", "rule=former")
+		p.place("fra1", "web", "c", "passing", "rule=present")
+		p.want("a healthy instance with routes lends first", "web/b[rule=present]", webHealth)
 	})
 }
 
