@@ -51,7 +51,7 @@ packages: build discover kubernetes ## make a .deb, an .rpm and an archive for t
 	GO=$(GO) scripts/packages.sh $(BINARY) $(BUILD)
 
 docs: ## write the pages in docs/reference out of the code
-	$(GO) test -count=1 -run '^TestReference$$' ./cmd/consul ./internal/metrics -args -write
+	$(GO) test -count=1 -run '^TestReference$$' ./cmd/consul ./internal/metrics ./model/condition -args -write
 
 test: build ## run every package in its short form and name what was skipped (no root; PACKAGES=./store, TESTFLAGS)
 	$(GOTEST) -short -timeout 30m $(TESTFLAGS) $(PACKAGES)

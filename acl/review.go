@@ -68,15 +68,16 @@ func (r Review) Conditions() (l condition.List) {
 		cure := r.Remedy(&use) + `; see "Tokens of the agent" in docs/reference/security.md`
 		switch {
 		case use.Refused:
-			l.Add(condition.Degraded, "tokens", cure, "%s", use.Problem())
+			l.Add(condition.AgentTokenInsufficient.Detailed(cure), "%s", use.Problem())
 		case len(use.Lacks) > 0 && r.DefaultAllow:
-			l.Add(condition.Advice, "tokens", cure, "not ready for default_policy deny: %s", use.Problem())
+			l.Add(condition.AgentTokenInsufficient.As(condition.Advice).Detailed(cure),
+				"not ready for default_policy deny: %s", use.Problem())
 		case len(use.Lacks) > 0:
-			l.Add(condition.Advice, "tokens", "unless that is intended, "+cure, "%s", use.Problem())
+			l.Add(condition.AgentTokenInsufficient.As(condition.Advice).Detailed("unless that is intended, "+cure), "%s", use.Problem())
 		}
 	}
 	if len(l) == 0 {
-		l.Add(condition.OK, "tokens", "", "the agent's tokens have the permissions that they need")
+		l.Pass("tokens", "the agent's tokens have the permissions that they need")
 	}
 	return l
 }

@@ -15,6 +15,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
 	"consul.internal/internal/untrusted"
+	"consul.internal/model/condition"
 )
 
 // Load parses the agent command's arguments and loads the configuration sources they name. It
@@ -105,7 +106,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 		return nil, nil, invalid(err, len(r.errs) > r.passing)
 	}
 	for _, d := range s.VolatileDirs(host) {
-		r.warnings = append(r.warnings, d.Problem()+": "+d.Remedy())
+		r.warnings = append(r.warnings, d.Problem()+": "+condition.DataNotOnVolume.Next())
 	}
 	return s, r.warnings, nil
 }

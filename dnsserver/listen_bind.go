@@ -106,7 +106,7 @@ func socketNames(endpoints []endpoint) (names []string) {
 // giveUp reports that the extra MachinePort stays closed. It removes the sockets of that port from the store, where they would accept
 // queries that nobody answers.
 func (b *binder) giveUp(others []endpoint, cause error) {
-	b.log.Error("the agent runs without the port that resolv.conf names; "+condition.MachinePortRemedy, zap.Error(cause))
+	b.log.Error("the agent runs without the port that resolv.conf names; "+condition.ResolverPortTaken.Next(), zap.Error(cause))
 	_, err := b.store.Retain(socketNames(others)...)
 	b.warn(err)
 }

@@ -61,21 +61,18 @@ type DisconnectedAgent struct{ Node, Address string }
 func (r DisconnectedReply) Conditions() (l condition.List) {
 	const maxNamed = 10
 	if len(r.RefusedTokens) > 0 {
-		l.Add(condition.Down, "agents", `run "consul acl agent-token NODE" on each of these machines, with a management token; `+
-			"an enrolled agent needs only a connection to its servers and to the primary datacenter",
-			"the DNS token of %s was deleted, has expired or is blocked, so lookups there return SERVFAIL",
+		l.Add(condition.DNSTokenRefused, "the DNS token of %s was deleted, has expired or is blocked, so lookups there return SERVFAIL",
 			summary.Few(r.RefusedTokens).Phrase(maxNamed))
 	}
 	for _, t := range r.Twins[:min(len(r.Twins), maxNamed)] {
-		l.Add(condition.Degraded, "agents", `stop the agent on the cloned machine; see "Rename or clone a machine" in docs/guides/cluster.md`,
+		l.Add(condition.NodeRunsTwice,
 			"two agents run as node %s, at %s and at %s, so DNS returns only one of them at a time", t.Node, t.Addresses[0], t.Addresses[1])
 	}
 	if more := len(r.Twins) - maxNamed; more > 0 {
-		l.Add(condition.Degraded, "agents", "/v1/operator/disconnected-agents lists them all", "%d more nodes run twice", more)
+		l.Add(condition.NodeRunsTwice, "%d more nodes run twice", more)
 	}
 	for _, d := range r.DeadRecursors {
-		l.Add(condition.Degraded, "upstreams", "check the recursor and the network path to it, or correct recursors on that server",
-			"the recursor %s does not answer server %s", d.Address, d.Node)
+		l.Add(condition.ServerUpstreamDown, "the recursor %s does not answer server %s", d.Address, d.Node)
 	}
 	if len(r.Agents) == 0 {
 		return l
@@ -87,8 +84,7 @@ func (r DisconnectedReply) Conditions() (l condition.List) {
 	if more := len(r.Agents) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	l.Add(condition.Degraded, "agents", `allow TCP from them to the server port in the firewall, and run consul doctor there, `+
-		`which checks their certificates; see "When the server port is blocked" in docs/reference/cluster.md`,
+	l.Add(condition.AgentsDisconnected,
 		"these live agents are not connected to any server, so their instances stay in DNS whatever their checks say: %s",
 		strings.Join(names, ", "))
 	return l

@@ -76,30 +76,27 @@ type ExternalProblem struct{ Node, CheckID, Service, Error string }
 
 // Conditions reports whether any agent runs the external checks.
 func (s ExternalStatusReply) Conditions() (l condition.List) {
-	const topic = "external"
 	switch {
 	case s.Checks == 0:
 	case len(s.Checkers) == 0:
-		l.Add(condition.Advice, topic, "unless another program runs them, set external_checks.enabled and external_checks.allow on three agents",
-			"no agent runs the external checks, so their status stays as it is (checks: %d)", s.Checks)
+		l.Add(condition.NoChecker, "no agent runs the external checks, so their status stays as it is (checks: %d)", s.Checks)
 	case len(s.Checkers) == 1:
-		l.Add(condition.Advice, topic, "set external_checks.enabled on a second agent",
+		l.Add(condition.OneChecker,
 			"only %s runs the external checks, so a fault in its network would make them all fail (checks: %d)", s.Checkers[0].Node, s.Checks)
 	default:
-		l.Add(condition.OK, topic, "", "%d checkers share the external checks (checks: %d)", len(s.Checkers), s.Checks)
+		l.Pass("external", "%d checkers share the external checks (checks: %d)", len(s.Checkers), s.Checks)
 	}
 	for _, c := range s.Checkers {
 		if c.Overruled {
-			l.Add(condition.Advice, topic, "check the network between that agent and the targets",
-				"checks fail or hang at %s, and pass at other checkers", c.Node)
+			l.Add(condition.CheckerOverruled, "checks fail or hang at %s, and pass at other checkers", c.Node)
 		}
 	}
 	for _, problem := range s.Problems {
-		l.Add(condition.Advice, topic, "correct the check, or the allowed networks and tokens of the checkers", "%s is not run: %s",
+		l.Add(condition.ExternalCheckNotRun, "%s is not run: %s",
 			extcheck.Key{Node: problem.Node, CheckID: problem.CheckID}, problem.Error)
 	}
 	if more := s.NotRun - len(s.Problems); more > 0 {
-		l.Add(condition.Advice, topic, "the leader's log has a line for each", "further external checks are not run: %d", more)
+		l.Add(condition.ExternalCheckNotRun, "further external checks are not run: %d", more)
 	}
 	return l
 }

@@ -30,8 +30,9 @@ type RemovalMassRequest struct{ ReadOptions }
 type RemovalMassReply struct {
 	ReadMeta
 	Removals []MassRemoval
-	Server   string // the node that has answered
-	Primary  string // the primary datacenter, if that is another one
+	Vanished []string `cbor:",omitempty"` // the services that have lost their last instance within history.RemovalMemory, newest first
+	Server   string   // the node that has answered
+	Primary  string   // the primary datacenter, if that is another one
 }
 
 // MassRemoval is a mass removal, with the data needed to repair it.

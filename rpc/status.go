@@ -24,6 +24,8 @@ type LeaderReply struct {
 	// Remote lists the state of the remote datacenters by name, from the server's memory. Reading it needs no token, because anyone
 	// may ask any datacenter for its leader anyway.
 	Remote []RemoteState `cbor:",omitempty"`
+	// Isolated is the name of the answering server if its disk is full or hangs. It then cannot know whether the others have a leader.
+	Isolated string `cbor:",omitempty"`
 }
 
 // RemoteState says whether a server's view of a remote datacenter is current.

@@ -67,6 +67,7 @@ type ZoneListRequest struct {
 	// caller would mistake some of these zones for empty zones; see dnszone.Description.RefuseRead. Those zones are listed only if
 	// KnowsTypes or Complete is set.
 	KnowsTypes bool `cbor:",omitempty"`
+	Aliases    bool `cbor:",omitempty"` // also fill ZoneListReply.LooseAliases
 }
 
 // ZoneListReply lists DNS zones, sorted by name.
@@ -77,6 +78,8 @@ type ZoneListReply struct {
 	// KeySum is the dnszone.SumOfKeys of all TSIG keys. It is set only for a Complete request, whose blocking query also returns
 	// when KeySum changes.
 	KeySum uint64 `cbor:",omitempty"`
+	// LooseAliases has some ALIAS records whose targets the local catalog lacks. Each name maps to its service, or to "" for a node.
+	LooseAliases map[string]string `cbor:",omitempty"`
 }
 
 // ZoneRecordsRequest asks for the records of one name. Zone may be empty, as in ZoneApplyRequest.

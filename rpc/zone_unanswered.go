@@ -106,13 +106,13 @@ func (r UnansweredReply) Conditions() (l condition.List) {
 		case u.Lacks == LacksZone:
 			cure = "unless that is intended, " + cure
 		}
-		l.Add(severity, "zones", cure, "%s", u.Problem())
+		l.Add(condition.ZoneUnanswered.As(severity).Detailed(cure), "%s", u.Problem())
 	}
 	if more := len(r.Zones) - maxNamed; more > 0 {
-		l.Add(condition.Advice, "zones", "correct the problems above, and run this command again", "there are %d more such findings", more)
+		l.Add(condition.MoreFindings, "there are %d more such findings", more)
 	}
 	if len(r.NotAsked) > 0 {
-		l.Add(condition.Advice, "zones", "run this command again later, or in that datacenter",
+		l.Add(condition.Unchecked.Under("zones"),
 			"could not check whether all agents answer the DNS zones: %s", strings.Join(r.NotAsked, "; "))
 	}
 	return l

@@ -30,7 +30,7 @@ func linkProblems(l condition.Link) []condition.FederationProblem {
 		which += " is down"
 	}
 	cause := cmp.Or(l.Problem, "check the server at its other end")
-	return []condition.FederationProblem{{Datacenter: l.Datacenter, Text: which + ": " + cause}}
+	return []condition.FederationProblem{{Code: condition.LinkFails.Code, Datacenter: l.Datacenter, Text: which + ": " + cause}}
 }
 
 // tokenProblems returns a problem if a server's DNS token prevents reading the catalog of the remote datacenter dc.
@@ -51,7 +51,7 @@ func tokenProblems(dc string, m view.MirrorStatus) []condition.FederationProblem
 	default:
 		return nil
 	}
-	return []condition.FederationProblem{{Datacenter: dc, Text: text}}
+	return []condition.FederationProblem{{Code: condition.RemoteNamesRefused.Code, Datacenter: dc, Text: text}}
 }
 
 // lossProblems returns a problem if a relay that runs release 0.2.0 drops the drains and traffic policies of a remote datacenter.
@@ -60,7 +60,7 @@ func (s *Server) lossProblems(dc string, m view.MirrorStatus) []condition.Federa
 		// Either nothing is dropped, or dc is itself too old to have drains and traffic policies.
 		return nil
 	}
-	return []condition.FederationProblem{{Datacenter: dc, Text: fmt.Sprintf(
+	return []condition.FederationProblem{{Code: condition.FederationOther.Code, Datacenter: dc, Text: fmt.Sprintf(
 		"changes of its drains and traffic policies do not arrive here, and those that were learned earlier may stay in effect, "+
 			"because its names come through server %s of %s, which drops them "+
 			"or gets them from a server that does: upgrade the servers of release 0.2.0, or open another path to %s",
@@ -72,18 +72,19 @@ func olderDataProblems(dc string, m view.MirrorStatus) []condition.FederationPro
 	if m.Behind == 0 || !m.Stale {
 		return nil
 	}
-	return []condition.FederationProblem{{Datacenter: dc, Text: fmt.Sprintf(
+	return []condition.FederationProblem{{Code: condition.RemoteDataOlder.Code, Datacenter: dc, Text: fmt.Sprintf(
 		"its data are older than what this server has seen, as after a restored disk. Its names stay stale until its raft index "+
 			"reaches %d. To end that now, run \"consul snapshot save\" and \"consul snapshot restore\" there", m.Behind)}}
 }
 
 // replicationProblems returns the problem of a secondary datacenter whose replication fails or is stopped.
 func replicationProblems(dc condition.Datacenter) []condition.ReportedProblem {
-	var text string
+	text, code := "", condition.ReplicationFails.Code
 	switch r := dc.Replication; {
 	case r == nil:
 		return nil
 	case r.Stopped:
+		code = condition.ReplicationStopped.Code
 		text = fmt.Sprintf("replication is stopped, because the primary %[1]s does not hold the data that were copied from it: "+
 			"restore a snapshot in %[1]s, or run \"consul federation accept %[3]s\" in %[2]s",
 			dc.Primary, dc.Datacenter, shell.Args(dc.Primary))
@@ -93,7 +94,8 @@ func replicationProblems(dc condition.Datacenter) []condition.ReportedProblem {
 	default:
 		return nil
 	}
-	return []condition.ReportedProblem{{FederationProblem: condition.FederationProblem{Datacenter: dc.Datacenter, Text: text}}}
+	problem := condition.FederationProblem{Code: code, Value: dc.Primary, Datacenter: dc.Datacenter, Text: text}
+	return []condition.ReportedProblem{{FederationProblem: problem}}
 }
 
 // mergeProblems sorts the problems, and merges the duplicates that several servers or links report.
@@ -103,7 +105,7 @@ func mergeProblems(all []condition.ReportedProblem) (merged []condition.Reported
 	})
 	for _, p := range all {
 		last := len(merged) - 1
-		if last < 0 || merged[last].FederationProblem != p.FederationProblem {
+		if last < 0 || merged[last].Datacenter != p.Datacenter || merged[last].Text != p.Text {
 			merged = append(merged, p)
 			continue
 		}

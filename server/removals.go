@@ -65,8 +65,9 @@ func (s *Server) removalMass(ctx context.Context, in *rpc.RemovalMassRequest) (*
 		if err := v.Need(acl.Operator, "", acl.Read); err != nil {
 			return 0, err
 		}
-		out.Removals = nil
-		for _, m := range s.removals().Mass(func(name string) bool { return v.Authorizer.Allowed(acl.Service, name, acl.Read) }) {
+		readable := func(name string) bool { return v.Authorizer.Allowed(acl.Service, name, acl.Read) }
+		out.Removals, out.Vanished = nil, s.removals().Vanished(readable)
+		for _, m := range s.removals().Mass(readable) {
 			out.Removals = append(out.Removals, s.massRemovalFor(v, m))
 		}
 		return 0, nil

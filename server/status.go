@@ -16,6 +16,9 @@ func (s *Server) statusLeader(_ context.Context, in *rpc.StatusRequest) (*rpc.Le
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	if in.Remote {
+		if s.Store.RaftStatus().Hung {
+			out.Isolated = s.Config.Node
+		}
 		for _, name := range s.federated() {
 			m := s.deps.Mirror(name)
 			state := remoteStatus(name, m, nil, 0).State

@@ -200,6 +200,7 @@ func (f *Forks) report() lineage.Report {
 	r := f.open
 	f.mu.Unlock()
 	r.Node, r.Saved = cmp.Or(f.nameOf(f.s.cfg.NodeID), f.s.cfg.NodeID), f.savedHistories()
+	r.DiskFails = f.s.gate.IsShut()
 	return r
 }
 

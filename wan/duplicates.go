@@ -249,7 +249,7 @@ func (p *Pool) Unused(dc, cluster string) bool {
 // Problems returns one problem for each duplicate cluster.
 func (p *Pool) Problems() (out []condition.FederationProblem) {
 	for _, r := range p.duplicateClusters() {
-		out = append(out, condition.FederationProblem{Datacenter: r.datacenter, Text: r.text})
+		out = append(out, condition.FederationProblem{Code: condition.DuplicateDatacenter.Code, Value: r.datacenter, Datacenter: r.datacenter, Text: r.text})
 	}
 	return out
 }

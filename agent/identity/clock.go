@@ -58,6 +58,6 @@ func (k *Keeper) clock() trust.Clock {
 
 func (k *Keeper) logClock() {
 	for _, c := range k.clock().Conditions() {
-		k.log.Warn("a clock is wrong, or was wrong when a certificate was signed", zap.String("problem", c.Text), zap.String("remedy", c.Remedy))
+		k.log.Warn("a clock is wrong, or was wrong when a certificate was signed", zap.String("problem", c.Text), zap.String("remedy", c.Next()))
 	}
 }

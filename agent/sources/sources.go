@@ -70,18 +70,17 @@ func (s *Set) PublishMetrics(r *metrics.Registry) {
 func (s Source) Conditions() (l condition.List) {
 	switch {
 	case s.Error != "":
-		l.Add(condition.Degraded, "sources", "remove the cause; the agent retries by itself",
-			"%s cannot be read, so its entries stay as they are: %s", s.Name, s.Error)
+		l.Add(condition.SourceFails, "%s cannot be read, so its entries stay as they are: %s", s.Name, s.Error)
 	case s.Compared.IsZero():
-		l.Add(condition.Advice, "sources", "run consul doctor again in a few seconds", "%s has not been read yet", s.Name)
+		l.Add(condition.SourceUnread, "%s has not been read yet", s.Name)
 	default:
-		l.Add(condition.OK, "sources", "", "%s is current (entries: %d)", s.Name, s.Entries)
+		l.Pass("sources", "%s is current (entries: %d)", s.Name, s.Entries)
 	}
 	for _, problem := range s.Problems {
-		l.Add(condition.Advice, "sources", "correct this object; the others are not affected", "%s: %s: %s", s.Name, problem.Object, problem.Error)
+		l.Add(condition.SourceObjectInvalid, "%s: %s: %s", s.Name, problem.Object, problem.Error)
 	}
 	if more := s.Troubled - len(s.Problems); more > 0 {
-		l.Add(condition.Advice, "sources", "the agent's log has a line for each", "%s has more objects with a problem: %d", s.Name, more)
+		l.Add(condition.SourceObjectInvalid, "%s has more objects with a problem: %d", s.Name, more)
 	}
 	return l
 }

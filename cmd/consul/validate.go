@@ -70,7 +70,7 @@ func checkAccess(c *command.Command, s *configs.Settings) error {
 	}
 	faults := agentunit.OfUnit(context.Background(), unit).CheckFiles(s)
 	for _, f := range faults {
-		c.Fail("Config validation failed: %s; %s", f.Text, f.Remedy)
+		c.Fail("Config validation failed: %s; %s", f.Text, f.Next())
 	}
 	return command.Exit(min(len(faults), 1))
 }

@@ -12,24 +12,21 @@ type Statuses []Status
 
 // Conditions returns a condition for each upstream with a problem, and one summary for all healthy upstreams.
 func (all Statuses) Conditions() (l condition.List) {
-	const topic = "upstreams"
 	good, slowest := 0, 0.0
 	for _, s := range all {
 		switch {
 		case s.Health == Self:
-			l.Add(condition.Advice, topic, "make sure that the zone has other servers", "%s is this agent itself, and is left out", s.label())
+			l.Add(condition.UpstreamIsSelf, "%s is this agent itself, and is left out", s.label())
 		case s.Health == Down:
-			l.Add(condition.Degraded, topic, "check the server and the network path to it, or correct its address",
-				"%s does not answer: %s", s.label(), cmp.Or(s.ProbeError, s.LastError))
+			l.Add(condition.UpstreamDown, "%s does not answer: %s", s.label(), cmp.Or(s.ProbeError, s.LastError))
 		case s.ProbeError != "":
-			l.Add(condition.Advice, topic, "check that the server resolves names for this agent's address",
-				"%s gave no usable answer to the probe: %s", s.label(), s.ProbeError)
+			l.Add(condition.UpstreamRefuses, "%s gave no usable answer to the probe: %s", s.label(), s.ProbeError)
 		default:
 			good, slowest = good+1, max(slowest, s.DelaySeconds)
 		}
 	}
 	if good > 0 {
-		l.Add(condition.OK, topic, "", "%d of %d upstream DNS servers answer, the slowest in %.1f ms", good, len(all), 1000*slowest)
+		l.Pass("upstreams", "%d of %d upstream DNS servers answer, the slowest in %.1f ms", good, len(all), 1000*slowest)
 	}
 	return l
 }

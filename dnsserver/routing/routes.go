@@ -6,20 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"consul.internal/model/condition"
 	"consul.internal/model/dnszone"
 )
 
 // MaxRoutes is how many domains systemd-resolved accepts for a link.
 const MaxRoutes = 256
 
-// Problem describes a zone whose names do not all reach the agent.
-type Problem struct {
-	Zone, Text, Remedy string
-	// Shared is set if queries go to the agent and to another name server at the same time. Otherwise the queries do not reach the agent.
-	Shared bool
-}
-
-// Routes returns the routing domains for the agent's link, and at most one Problem for each zone. domain is always routed.
+// Routes returns the routing domains for the agent's link, and at most one problem for each zone. domain is always routed.
 // others contains the search and routing domains of the machine's other links.
 //
 // systemd-resolved sends a query to the link with the longest matching domain. If several links tie, it asks all of them and
@@ -31,8 +25,8 @@ type Problem struct {
 //
 // For example, the zone example.org has the record www.example.org, and DHCP gives the search domain example.org. The routes are
 // example.org and www.example.org.
-func Routes(domain string, l Listing, others []string) ([]string, []Problem) {
-	t := &table{routes: map[string]bool{domain: true}, others: map[string]bool{}, problems: map[string]Problem{}}
+func Routes(domain string, l Listing, others []string) ([]string, condition.List) {
+	t := &table{routes: map[string]bool{domain: true}, others: map[string]bool{}, problems: map[string]condition.Condition{}}
 	for _, name := range others {
 		t.others[name] = true
 	}
@@ -54,18 +48,18 @@ func Routes(domain string, l Listing, others []string) ([]string, []Problem) {
 	for name := range t.routes {
 		routes = append(routes, name)
 	}
-	var problems []Problem
+	var problems condition.List
 	for _, p := range t.problems {
 		problems = append(problems, p)
 	}
 	slices.Sort(routes)
-	slices.SortFunc(problems, func(a, b Problem) int { return strings.Compare(a.Zone, b.Zone) })
+	slices.SortFunc(problems, func(a, b condition.Condition) int { return slices.Compare(a.Subjects, b.Subjects) })
 	return routes, problems
 }
 
 type table struct {
 	routes, others map[string]bool
-	problems       map[string]Problem
+	problems       map[string]condition.Condition
 }
 
 // routeNames adds the routes for single names of a zone.
@@ -84,8 +78,8 @@ func (t *table) routeNames(z Zone, others []string) {
 		}
 	}
 	if !whole && !z.Complete {
-		t.report(Problem{Zone: z.Name, Remedy: "turn off the zone's -fall-through, or split it into zones that do not fall through",
-			Text: "it falls through, so each of its names needs a route, and the agent has listed only some of them"})
+		t.report(condition.ZoneTooLargeToRoute, z.Name,
+			"it falls through, so each of its names needs a route, and the agent has listed only some of them")
 	}
 	names := slices.Clone(z.Names[:min(len(z.Names), MaxRoutes)])
 	slices.SortStableFunc(names, shorterFirst)
@@ -93,8 +87,8 @@ func (t *table) routeNames(z Zone, others []string) {
 		switch {
 		case t.exclusive(name), !dnszone.Within(name+".", z.Name+"."):
 		case name == z.Name && !whole:
-			t.report(Problem{Zone: z.Name, Remedy: "turn off the zone's -fall-through, or move those records to a name below it",
-				Text: "it falls through, and a route for the records at its own name would capture all its public names"})
+			t.report(condition.ZoneApexUnrouted, z.Name,
+				"it falls through, and a route for the records at its own name would capture all its public names")
 		default:
 			t.route(z.Name, name)
 			if t.others[name] {
@@ -108,12 +102,12 @@ func (t *table) routeNames(z Zone, others []string) {
 func (t *table) route(zone, name string) {
 	switch {
 	case !ValidName(name):
-		t.report(Problem{Zone: fmt.Sprintf("%.100s", zone), Remedy: "use only letters, digits, hyphens and underscores in its names",
-			Text: fmt.Sprintf("%.100q is not a host name", name)})
+		t.report(condition.NameUnroutable, fmt.Sprintf("%.100s", zone),
+			fmt.Sprintf("%.100q is not a host name", name))
 	case t.routes[name], t.exclusive(name):
 	case len(t.routes) == MaxRoutes:
-		t.report(Problem{Zone: zone, Remedy: "create one zone above several others, or turn off -fall-through for zones with many names",
-			Text: fmt.Sprintf("systemd-resolved accepts only %d domains for a link", MaxRoutes)})
+		t.report(condition.TooManyRoutes, zone,
+			fmt.Sprintf("systemd-resolved accepts only %d domains for a link", MaxRoutes))
 	default:
 		t.routes[name] = true
 	}
@@ -130,14 +124,18 @@ func (t *table) exclusive(name string) bool {
 }
 
 func (t *table) shared(zone, name string) {
-	t.report(Problem{Zone: zone, Shared: true, Remedy: `remove that domain where "resolvectl domain" shows it`,
-		Text: fmt.Sprintf("another link or resolved.conf has the domain %s too, so systemd-resolved also asks the servers there", name)})
+	t.report(condition.RouteShared, zone,
+		fmt.Sprintf("another link or resolved.conf has the domain %s too, so systemd-resolved also asks the servers there", name))
 }
 
 // report keeps the first problem of a zone, but prefers a missing route to a shared one.
-func (t *table) report(p Problem) {
-	if former, ok := t.problems[p.Zone]; !ok || (former.Shared && !p.Shared) {
-		t.problems[p.Zone] = p
+func (t *table) report(p condition.Problem, zone, why string) {
+	text := "systemd-resolved does not send all names of the DNS zone %s to the agent, because %s"
+	if p.Code == condition.RouteShared.Code {
+		text = "names of the DNS zone %s may get another server's answer, because %s"
+	}
+	if p.Severity > t.problems[zone].Severity {
+		t.problems[zone] = condition.Condition{Problem: p.About(zone), Text: fmt.Sprintf(text, zone, why)}
 	}
 }
 

@@ -57,7 +57,7 @@ func TestRoutes(t *testing.T) {
 		routes, found := Routes("consul", Listing{Zones: tt.zones}, strings.Fields(tt.others))
 		var problems []string
 		for _, p := range found {
-			problems = append(problems, map[bool]string{true: "~"}[p.Shared]+p.Zone)
+			problems = append(problems, map[bool]string{true: "~"}[!p.Severity.IsFault()]+p.Subjects[0])
 		}
 		want := append(strings.Fields(tt.routes), "consul")
 		slices.Sort(want)
@@ -73,7 +73,7 @@ func TestWholeZonesComeFirstAtTheLimit(t *testing.T) {
 		l.Zones = append(l.Zones, whole(fmt.Sprintf("z%03d.example", i)))
 	}
 	routes, problems := Routes("consul", l, nil)
-	if len(routes) != MaxRoutes || !slices.Contains(routes, "alt.example") || len(problems) != 2 || problems[1].Zone != "z254.example" {
+	if len(routes) != MaxRoutes || !slices.Contains(routes, "alt.example") || len(problems) != 2 || problems[1].Subjects[0] != "z254.example" {
 		t.Errorf("Routes returned %d routes and %+v, want %d with alt.example, and problems for a.org and z254.example",
 			len(routes), problems, MaxRoutes)
 	}

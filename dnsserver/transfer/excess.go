@@ -4,6 +4,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/model/condition"
 	"consul.internal/model/dnszone"
 )
 
@@ -18,7 +19,7 @@ func (f *updater) warnOfExcess(sorted []record) {
 		if rr := sorted[i].unpack(); rr != nil {
 			f.excessLogged = true
 			f.s.deps.Logger.Warn("a name has so many records of one type that a BIND secondary rejects the whole zone by default; "+
-				dnszone.ExcessRemedy, zap.String("zone", dnszone.Display(f.builder.names.domain)),
+				condition.RecordSetLarge.Next(), zap.String("zone", dnszone.Display(f.builder.names.domain)),
 				zap.String("name", dnszone.Display(rr.Header().Name)), zap.Stringer("type", dns.Type(rr.Header().Rrtype)),
 				zap.Int("limit", dnszone.BINDLimit))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"consul.internal/model/condition"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
@@ -32,7 +33,7 @@ func (r *reportBuilder) noteDeletedZones(ctx context.Context) {
 		seen[c.Name] = true
 	}
 	if len(deleted) > 0 {
-		r.add(Finding{State: Note, Topic: TopicPolicy, Title: "A DNS zone was deleted",
-			Text: "these DNS zones were deleted within the last hour: " + phrase(deleted), Next: lookBack})
+		r.add(Finding{problem: condition.ZoneDeleted, Title: "A DNS zone was deleted",
+			Text: "these DNS zones were deleted within the last hour: " + phrase(deleted)})
 	}
 }

@@ -3,6 +3,7 @@ package situation
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -19,7 +20,10 @@ import (
 	"consul.internal/view/datacenters"
 )
 
-const deadUpstream = "An upstream DNS server is down"
+const (
+	deadUpstream = "An upstream DNS server is down"
+	failingDisk  = "A server's disk is full or hangs"
+)
 
 // Source identifies where the status of a component comes from.
 type Source int
@@ -98,13 +102,21 @@ func (r *reportBuilder) readComponent(ctx context.Context, c Component) {
 		return
 	}
 	for _, found := range status.Conditions() {
-		f := Finding{State: stateOf(found.Severity), Topic: found.Topic, Title: c.title, Text: found.Text, Next: found.Remedy}
-		if f.Topic == "upstreams" { // the leader reports those of the servers together with the agents
-			f.Title = deadUpstream
+		title := c.title
+		switch {
+		case found.Severity == condition.OK:
+			continue
+		case found.Topic == "upstreams": // the leader reports those of the servers together with the agents
+			title = deadUpstream
+		case found.Code == condition.ServerDiskFails.Code:
+			if slices.Contains(found.Subjects, r.isolated) {
+				continue // readLeader has reported it
+			}
+			title = failingDisk
+		case found.Severity == condition.Unknown: // a component that has answered in part does not change the exit code
+			found.Severity = condition.Advice
 		}
-		if f.State != Healthy {
-			r.add(f)
-		}
+		r.add(NewFinding(found.Problem, title, found.Text))
 	}
 }
 
@@ -174,10 +186,10 @@ func (r *reportBuilder) answers(ctx context.Context) (condition.Reporter, error)
 	}
 	switch s := r.DNSState(ctx); {
 	case s.State == readiness.Down:
-		l.Add(condition.Down, "dns", "read the agent's log: journalctl -u consul", "%s", s.Reason)
+		l.Add(condition.DNSDown, "%s", s.Reason)
 	case s.State == readiness.Stale && !s.Settling && r.report.Servers.Leader:
 		r.someStale.Store(true)
-		l.Add(condition.Degraded, "dns", "run: consul doctor", "%s", s.Reason)
+		l.Add(condition.DNSStale, "%s", s.Reason)
 	}
 	return l, nil
 }
@@ -214,13 +226,23 @@ func (r *reportBuilder) upstreams(ctx context.Context) (_ condition.Reporter, er
 }
 
 func (r *reportBuilder) zones(ctx context.Context) (condition.Reporter, error) {
-	out, err := rpc.Call(ctx, r.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: r.stale(), KnowsTypes: true})
+	out, err := rpc.Call(ctx, r.Caller, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: r.stale(), KnowsTypes: true, Aliases: true})
 	if err != nil {
 		return nil, err
 	}
 	var l condition.List
 	for _, z := range out.Zones {
 		l = append(l, z.Description().Conditions(time.Now())...)
+	}
+	loose := slices.DeleteFunc(slices.Sorted(maps.Keys(out.LooseAliases)), func(name string) bool {
+		if out.LooseAliases[name] == "" {
+			return false
+		}
+		impact := r.impactOf(ctx, out.LooseAliases[name])
+		return impact == nil || len(impact.From) > 0
+	})
+	if len(loose) > 0 {
+		l.Add(condition.AliasWithoutTarget.With(loose[0]), "these ALIAS records have no answer, because their targets do not exist: %s", phrase(loose))
 	}
 	return l, nil
 }

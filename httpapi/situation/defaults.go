@@ -9,13 +9,11 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 	"consul.internal/model/configentry"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
-
-// lookBack is the next step for a fault that a write may have caused.
-const lookBack = `"consul history" shows what has changed, and "consul undo ID" reverts a mistake`
 
 // readDefaults checks the traffic policy "*", which can leave many names without answers while all checks pass. It runs last,
 // because the effect of MaxStale depends on the other findings.
@@ -35,11 +33,11 @@ func (r *reportBuilder) readDefaults(ctx context.Context) {
 		p = cmp.Or(e.Body.TrafficPolicy, p)
 	}
 	if p.MaxStale != nil && *p.MaxStale > 0 {
-		state, text := Note, "so all lookups will return SERVFAIL in a longer outage"
+		severity, text := condition.Advice, "so all lookups will return SERVFAIL in a longer outage"
 		if r.someStale.Load() || !r.report.Servers.Leader {
-			state, text = Down, "so lookups of names that have been stale for longer return SERVFAIL"
+			severity, text = condition.Down, "so lookups of names that have been stale for longer return SERVFAIL"
 		}
-		r.aboutDefaults(state, fmt.Sprintf("sets MaxStale to %s, %s", time.Duration(*p.MaxStale), text))
+		r.aboutDefaults(severity, fmt.Sprintf("sets MaxStale to %s, %s", time.Duration(*p.MaxStale), text))
 	}
 	if p.Failover != nil {
 		r.checkFailover(ctx, *p.Failover, p.Everywhere)
@@ -48,9 +46,9 @@ func (r *reportBuilder) readDefaults(ctx context.Context) {
 	r.noteDeletedZones(ctx)
 }
 
-func (r *reportBuilder) aboutDefaults(state State, text string) {
-	r.add(Finding{State: state, Topic: TopicPolicy, Title: "The traffic policy * leaves names without answers",
-		Text: "traffic-policy * " + text, Next: lookBack})
+func (r *reportBuilder) aboutDefaults(severity condition.Severity, text string) {
+	r.add(Finding{problem: condition.DefaultPolicy.As(severity), Title: "The traffic policy * leaves names without answers",
+		Text: "traffic-policy * " + text})
 }
 
 // checkFailover finds the failover targets that do not exist.
@@ -68,11 +66,11 @@ func (r *reportBuilder) checkFailover(ctx context.Context, targets []string, eve
 	switch {
 	case len(missing) == 0:
 	case len(missing) < len(targets):
-		r.aboutDefaults(Note, text)
+		r.aboutDefaults(condition.Advice, text)
 	case everywhere:
-		r.aboutDefaults(Down, text+", so the services that run only elsewhere have no answer")
+		r.aboutDefaults(condition.Down, text+", so the services that run only elsewhere have no answer")
 	default:
-		r.aboutDefaults(Degraded, text+", so a service that is down here has no answer")
+		r.aboutDefaults(condition.Degraded, text+", so a service that is down here has no answer")
 	}
 }
 
@@ -94,5 +92,5 @@ func (r *reportBuilder) noteChange(ctx context.Context, p *configentry.TrafficPo
 	if !p.Everywhere && r.report.Datacenters > 0 {
 		text += "; without Everywhere, the services that run only elsewhere have no answer here"
 	}
-	r.aboutDefaults(Note, text)
+	r.aboutDefaults(condition.Advice, text)
 }

@@ -11,9 +11,9 @@ import (
 	"consul.internal/acl"
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/httpapi/steered"
-	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -44,13 +44,12 @@ func (r *reportBuilder) readDetail(ctx context.Context) {
 	case d.Node:
 		r.readRemovedNamesake(ctx)
 	case r.nodeOnly:
-		r.add(Finding{State: Unknown, Topic: TopicChecks, Subject: r.Name, Text: "no node of this name is visible in " + r.Datacenter,
-			Next: "check the spelling with: consul catalog nodes"})
+		r.add(Finding{problem: condition.NodeUnknown, Subject: r.Name, Text: "no node of this name is visible in " + r.Datacenter})
 	default:
 		r.readAnswers(ctx, d)
 	}
 	if r.narrowName != "" {
-		r.add(Finding{State: Unknown, Topic: TopicPolicy, Subject: r.Name, Next: "consul explain " + shell.Args(r.narrowName),
+		r.add(Finding{problem: condition.NameNarrowed.With(r.narrowName), Subject: r.Name,
 			Text: "only the whole service was checked, but the DNS name selects some of its instances"})
 	}
 }
@@ -94,10 +93,9 @@ func (r *reportBuilder) readService(ctx context.Context, d *Detail) error {
 	case summary.Down:
 		r.readImpacts(ctx, []string{r.Name})
 		text := r.withImpact(summary.Few([]string{r.Name}), "no instance is healthy")
-		r.add(Finding{State: Down, Topic: TopicChecks, Subject: r.Name, Text: text, Next: "repair an instance; " + lastResort})
+		r.add(Finding{problem: condition.ServiceDown, Subject: r.Name, Text: text})
 	case summary.Degraded:
-		r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: r.Name, Text: "some checks fail or warn",
-			Next: "repair the affected instances"})
+		r.add(Finding{problem: condition.ServiceDegraded, Subject: r.Name, Text: "some checks fail or warn"})
 		r.readThresholds(ctx, []string{r.Name})
 	}
 	return nil
@@ -127,13 +125,11 @@ func (r *reportBuilder) readNode(ctx context.Context, d *Detail) error {
 	if d.Verdict == summary.Healthy && row.Failing.Count+row.Health.Warning > 0 {
 		d.Verdict, text = summary.Degraded, "checks of its services fail or warn"
 	}
-	if state := State(d.Verdict); state == Down || state == Degraded {
-		r.add(Finding{State: state, Topic: TopicChecks, Subject: r.Name, Text: text, Next: `check that machine, and run "consul doctor" on it`})
+	if severity, fails := map[summary.Verdict]condition.Severity{summary.Down: condition.Down, summary.Degraded: condition.Degraded}[d.Verdict]; fails {
+		r.add(Finding{problem: condition.NodeUnhealthy.As(severity), Subject: r.Name, Text: text})
 	}
 	return nil
 }
-
-const addAgain = `if that was a mistake, register or add it again; after a mass removal, "consul status" shows how to repair it`
 
 // readRemovedNamesake reports a removed service that had the same name as the node. While that service existed, the same query
 // showed the service instead.
@@ -142,9 +138,9 @@ func (r *reportBuilder) readRemovedNamesake(ctx context.Context) {
 	if removal == "" {
 		return
 	}
-	f := Finding{State: Down, Topic: TopicRemovals, Subject: r.Name, Text: removal, Next: addAgain}
+	f := Finding{problem: condition.NameRemoved, Subject: r.Name, Text: removal}
 	if s := r.Survey(ctx, steered.SurveyRequest{Service: r.Name, Token: r.target.Token, Datacenter: r.Datacenter}); len(s.Used) > 0 {
-		f.State, f.Text = Note, removal+", but its name still has an answer"
+		f.problem, f.Text = f.problem.As(condition.Advice), removal+", but its name still has an answer"
 	}
 	r.add(f)
 }
@@ -156,8 +152,7 @@ func (r *reportBuilder) readAnswers(ctx context.Context, d *Detail) {
 	for _, t := range s.Used {
 		d.Answers[t.Datacenter] += len(t.Instances)
 	}
-	f := Finding{State: Down, Topic: TopicPolicy, Subject: r.Name, Text: "its name has no answer",
-		Next: `"consul explain" with the DNS name shows the reason; ` + lookBack}
+	f := Finding{problem: condition.NameUnanswered, Subject: r.Name, Text: "its name has no answer"}
 	if len(s.Used) > 0 || d.Verdict == summary.Down {
 		return
 	}
@@ -172,23 +167,21 @@ func (r *reportBuilder) readAnswers(ctx context.Context, d *Detail) {
 	switch {
 	case refusal != "":
 		d.Verdict = summary.Down
-		f.Topic, f.Text, f.Next = TopicChecks, "this agent has the service, but may not register it: "+refusal, remedy
+		f.problem = condition.AgentTokenInsufficient.As(condition.Down).Under(TopicChecks).Detailed(remedy)
+		f.Text = "this agent has the service, but may not register it: " + refusal
 	case removal != "":
-		f.Topic, f.Text, f.Next = TopicRemovals, removal, addAgain
+		f.problem, f.Text = condition.NameRemoved, removal
 	case len(d.Instances) > 0 && !slices.ContainsFunc(d.Instances, func(i Instance) bool { return i.Status != catalog.Maintenance }):
-		f.State, f.Text = Note, f.Text+", because all instances are in maintenance"
-		f.Next = `to end the maintenance, run "consul maint -disable" on their machines`
+		f.problem, f.Text = condition.NodeInMaintenance.Under(TopicPolicy), f.Text+", because all instances are in maintenance"
 	case s.Doubt != nil:
 		f.Text += ": " + s.Doubt.Error()
 	case d.Verdict == "" && !r.reads(acl.Service, r.Name):
-		f.State, f.Text, f.Next = Unknown, "the token lacks the right to read a service of this name", useToken
+		f.problem, f.Text = condition.TokenInsufficient.Under(TopicPolicy), "the token lacks the right to read a service of this name"
 	case d.Verdict == "" && strings.Contains(r.Name, "."):
-		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter
-		f.Next = "check the spelling; for the DNS name of a record or a query, run: consul explain " + shell.Args(r.Name)
+		f.problem, f.Text = condition.NameNotAService.With(r.Name), "no service or node of this name is visible in "+r.Datacenter
 	case d.Verdict == "":
-		f.State, f.Text = Unknown, "no service or node of this name is visible in "+r.Datacenter+
+		f.problem, f.Text = condition.NameUnknown, "no service or node of this name is visible in "+r.Datacenter+
 			", and no traffic policy sends its lookups elsewhere"
-		f.Next = "check the spelling with: consul catalog services; " + lookBack
 	default:
 		d.Verdict = summary.Down
 	}

@@ -34,9 +34,6 @@ const (
 	probeTimeout = 10 * time.Second
 )
 
-// useToken is the next step for a caller that lacks rights.
-const useToken = "on an enrolled machine, run the command with sudo; otherwise set -token or CONSUL_HTTP_TOKEN"
-
 // Reader builds the status reports for one agent.
 type Reader struct {
 	*edge.Base
@@ -72,6 +69,7 @@ type reportBuilder struct {
 	target    rpc.Target
 	local     bool // the datacenter is the agent's own
 	loopback  bool
+	isolated  string         // the answering server, if its disk fails
 	foreign   bool           // its servers answer, but tell this agent nothing about themselves
 	who       *acl.Principal // nil if the token could not be resolved
 	someStale atomic.Bool    // some agents or datacenters have no current names
@@ -131,6 +129,7 @@ func (rd *Reader) Read(req *http.Request, q Question) *Report {
 	slices.SortStableFunc(all, func(a, b Finding) int {
 		return cmp.Or(a.State.rank()-b.State.rank(), weight(b)-weight(a), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Title, b.Title))
 	})
+	linkCauses(all)
 	if len(all) > 0 && all[0].State != Note {
 		r.report.State = all[0].State
 	}
@@ -148,25 +147,40 @@ func together(ctx context.Context, limit time.Duration, steps ...func(context.Co
 }
 
 func (r *reportBuilder) add(f Finding) {
-	f.Subject = cmp.Or(f.Subject, f.Topic)
-	if f.State == Note {
-		f.Title = ""
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.report.Findings = append(r.report.Findings, f)
+	r.report.Findings = append(r.report.Findings, f.completed())
+}
+
+// linkCauses marks the findings that follow from others.
+func linkCauses(all []Finding) {
+	var found condition.List
+	for _, f := range all {
+		found = append(found, condition.Condition{Problem: f.problem})
+	}
+	for i := range all {
+		all[i].Cause = found.CauseOf(all[i].problem)
+	}
+}
+
+// remoteName returns the value of -datacenter for the commands in remedies, which is empty for the agent's own datacenter.
+func (r *reportBuilder) remoteName() string {
+	if r.local {
+		return ""
+	}
+	return r.Datacenter
 }
 
 // unchecked records that an error prevented a check.
 func (r *reportBuilder) unchecked(topic, what string, err error) {
-	why, next := err.Error(), "try again, and run: consul doctor"
+	why, p := err.Error(), condition.Unchecked
 	switch {
 	case errors.Is(err, fault.NotFound):
-		why, next = "a server runs an earlier release", "upgrade the servers; see docs/guides/upgrade.md"
+		why, p = "a server runs an earlier release", condition.ServersOutdated
 	case errors.Is(err, fault.Denied):
-		next = "use a token that is valid in " + r.Datacenter
+		p = condition.TokenNotValidThere.With(r.Datacenter)
 	}
-	r.add(Finding{State: Unknown, Topic: topic, Text: "could not check " + what + ": " + why, Next: next})
+	r.add(Finding{problem: p.Under(topic), Text: "could not check " + what + ": " + why})
 }
 
 // stale returns the options of a read that needs no leader.
@@ -181,7 +195,7 @@ func (r *reportBuilder) reads(what acl.Resource, name string) bool {
 
 // readToken resolves the token, and records what the token may not see.
 func (r *reportBuilder) readToken(req *http.Request) {
-	f := Finding{State: Unknown, Topic: TopicToken, Next: useToken}
+	f := Finding{problem: condition.TokenInsufficient}
 	who, err := r.Principal(req)
 	if err == nil && !r.local && r.Guard != nil && r.report.Servers.Reached {
 		who, err = r.Guard.PrincipalIn(req.Context(), r.Datacenter, r.target.Token)
@@ -190,8 +204,7 @@ func (r *reportBuilder) readToken(req *http.Request) {
 	case errors.Is(err, fault.Denied):
 		f.Text = "most checks were skipped, because the token was refused: " + err.Error()
 	case err != nil || acl.Assumed(who.Rules):
-		f.Text, f.Next = "most checks were skipped, because no server can verify the token",
-			"bring back the servers of this datacenter or of the primary datacenter"
+		f.Text, f.problem = "most checks were skipped, because no server can verify the token", condition.TokenUnverified
 	default:
 		r.who = who
 		var lacks []string

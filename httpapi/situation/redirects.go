@@ -8,6 +8,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/httpapi/steered"
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 	"consul.internal/model/configentry"
 	"consul.internal/rpc"
 )
@@ -38,8 +39,8 @@ func (r *reportBuilder) readRedirects(ctx context.Context) {
 		}
 	}
 	if len(empty) > 0 {
-		r.add(Finding{State: Down, Topic: TopicPolicy, Title: "A service resolver leaves a name without an answer",
-			Text: "a service-resolver sends these names to a target that has no healthy instance: " + phrase(empty), Next: lookBack})
+		r.add(Finding{problem: condition.RedirectUnanswered, Title: "A service resolver leaves a name without an answer",
+			Text: "a service-resolver sends these names to a target that has no healthy instance: " + phrase(empty)})
 	}
 }
 

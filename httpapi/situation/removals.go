@@ -11,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
@@ -34,20 +35,23 @@ func (r *reportBuilder) readRemovals(ctx context.Context) {
 	}
 	switch {
 	case errors.Is(err, fault.NotFound):
-		r.add(Finding{State: Note, Topic: TopicRemovals, Text: "mass removals are not reported, because a server runs an earlier release",
-			Next: "upgrade the servers; see docs/guides/upgrade.md"})
+		r.add(Finding{problem: condition.ServersOutdated.As(condition.Advice).Under(TopicRemovals), Text: "mass removals are not reported, because a server runs an earlier release"})
 	case err != nil:
 		r.unchecked(TopicRemovals, "the removed names", err)
 	default:
 		for _, m := range out.Removals {
 			r.add(r.removalFinding(out, m))
 		}
+		if len(out.Vanished) > 0 {
+			r.add(Finding{problem: condition.ServiceVanished.With(r.remoteName(), out.Vanished[0]),
+				Text: "these services have lost their last instance within the last hour: " + phrase(out.Vanished)})
+		}
 	}
 }
 
 // removalFinding describes a mass removal. If a command repairs it, Next is only that command, so that it can be pasted.
 func (r *reportBuilder) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemoval) Finding {
-	f, zone := Finding{State: Degraded, Topic: TopicRemovals}, dnszone.Display(m.Zone)
+	f, zone := Finding{problem: condition.RecordsRemoved}, dnszone.Display(m.Zone)
 	what := "services"
 	if m.Hidden {
 		what = "names of a DNS zone"
@@ -58,26 +62,26 @@ func (r *reportBuilder) removalFinding(out *rpc.RemovalMassReply, m rpc.MassRemo
 	f.Text = f.Title + whenAndWho(m.MassRemoval)
 	switch {
 	case m.Hidden:
-		f.Next = "to see the zone and how to repair it, use a token that has dns_zone:read and acl:read"
+		f.problem = f.problem.Detailed("to see the zone and how to repair it, use a token that has dns_zone:read and acl:read")
 	case m.Zone == "":
 		f.Text += ". Instances that were registered with an agent return only when their program registers them again"
 		if m.Backup == nil {
 			f.Text += ". No backup from before the removal was found on " + out.Server
-			f.Next = `register the services again, or find a backup with "consul snapshot list" on another server, ` +
-				"and run: consul snapshot restore -only=external-services FILE"
+			f.problem = condition.ServicesRemoved.Detailed(`register the services again, or find a backup with "consul snapshot list" on another server, ` +
+				"and run: consul snapshot restore -only=external-services FILE")
 			break
 		}
 		f.Text += fmt.Sprintf(". For external services, stop whatever removed them, and restore the backup of %s as root on %s. "+
 			"The backup lacks the services that were registered after that time",
 			m.Backup.Time.UTC().Format(time.RFC3339), out.Server)
-		f.Next = "consul snapshot restore -only=external-services " + shell.Args(m.Backup.File)
+		f.problem = condition.ServicesRemoved.With(m.Backup.File)
 	case out.Primary != "":
-		f.Next = "in the primary datacenter " + out.Primary + ", run: consul status"
+		f.problem = f.problem.Detailed("in the primary datacenter " + out.Primary + ", run: consul status")
 	case m.Secondary:
-		f.Next = "the zone is a read-only copy, so restore the records on its primary name server"
+		f.problem = f.problem.Detailed("the zone is a read-only copy, so restore the records on its primary name server")
 	default:
 		f.Text += ". The undo also reverts the records that the same author has added or changed since, so preview it with -dry-run first"
-		f.Next = r.undoCommands(zone, m.Authors)
+		f.problem = f.problem.Detailed(r.undoCommands(zone, m.Authors))
 	}
 	return f
 }

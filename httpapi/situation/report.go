@@ -3,6 +3,7 @@
 package situation
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -31,7 +32,9 @@ const (
 
 func (s State) rank() int { return slices.Index([]State{Down, Degraded, Unknown, Note, Healthy}, s) }
 
-func stateOf(s condition.Severity) State { return [...]State{Healthy, Note, Degraded, Down}[s] }
+func stateOf(s condition.Severity) State {
+	return [...]State{Healthy, Note, Unknown, Degraded, Down}[s]
+}
 
 // Topics of the findings that do not come from a Component.
 const (
@@ -64,8 +67,10 @@ type Servers struct {
 	Dead            []string `json:",omitempty"`
 }
 
-// Finding is one cause of failures, with the next step.
+// Finding is the form in which a report carries a condition.
 type Finding struct {
+	Code       condition.Code
+	Cause      condition.Code `json:",omitempty"` // of another finding that explains this one
 	State      State
 	Topic      string
 	Title      string `json:",omitempty"` // the headline for a fault
@@ -74,6 +79,28 @@ type Finding struct {
 	Since      time.Time `json:",omitzero"`
 	Earlier    bool      `json:",omitempty"` // the failure began at an unknown time before Since
 	Mass       bool      `json:",omitempty"` // so much fails at once that a check or the network is the likely cause
+
+	problem condition.Problem
+}
+
+// NewFinding returns the finding for an occurrence of a problem. The title may be empty.
+func NewFinding(p condition.Problem, title, text string) Finding {
+	return Finding{problem: p, Title: title, Text: text}.completed()
+}
+
+// completed returns f with the fields that follow from its problem.
+func (f Finding) completed() Finding {
+	p := f.problem
+	f.Code, f.State, f.Topic, f.Subject, f.Next = p.Code, stateOf(p.Severity), p.Topic, cmp.Or(f.Subject, p.Topic), p.Next()
+	if f.State == Note {
+		f.Title = ""
+	}
+	return f
+}
+
+// Causes returns the findings that no other finding explains.
+func (r *Report) Causes() []Finding {
+	return slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.Cause != "" })
 }
 
 // Detail describes one service or node.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"consul.internal/acl"
@@ -12,15 +13,13 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/condition"
+	"consul.internal/model/lineage"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )
 
-// memberAlive is the catalog.Member.Status of a member that answers gossip.
-const memberAlive = 1
-
-// JoinAgain is the suggested next step for an enrolled agent that cannot reach any server.
-const JoinAgain = "if the servers have new addresses and this agent is enrolled, run: sudo consul join ADDRESS"
+// Values of catalog.Member.Status.
+const memberAlive, memberLeft = 1, 3
 
 // readLeader asks any server for the leader and the remote datacenters, which needs no token.
 func (r *reportBuilder) readLeader(ctx context.Context) {
@@ -35,6 +34,13 @@ func (r *reportBuilder) readLeader(ctx context.Context) {
 		return
 	}
 	r.report.Servers, r.report.Datacenters = Servers{Reached: true, Leader: out.Leader != ""}, len(out.Remote)
+	if r.isolated = out.Isolated; r.isolated != "" {
+		c := lineage.Report{Node: r.isolated, DiskFails: true}.Conditions()[0]
+		if out.Leader == "" {
+			c.Severity, c.Text = condition.Down, c.Text+", and the writes that reach it fail"
+		}
+		r.add(NewFinding(c.Problem, failingDisk, c.Text))
+	}
 	if r.Name != "" {
 		return
 	}
@@ -43,46 +49,30 @@ func (r *reportBuilder) readLeader(ctx context.Context) {
 		by[dc.State] = append(by[dc.State], dc.Datacenter)
 	}
 	r.someStale.Store(by[condition.StateLost] != nil || by[condition.StateStale] != nil)
-	const next = "check the servers there and the network path to them: consul federation status"
 	if lost := by[condition.StateLost]; lost != nil {
-		r.add(Finding{State: Down, Topic: TopicWAN, Title: Naming("datacenter", summary.Few(lost), "is lost", "are lost"), Next: next,
+		p := condition.DatacenterLost.About(lost...)
+		if len(lost) == len(out.Remote) && r.local && r.Enrolment != nil && r.Enrolment().Machine.Site.Branch {
+			p = condition.HubLost
+		}
+		r.add(Finding{problem: p, Title: Naming("datacenter", summary.Few(lost), "is lost", "are lost"),
 			Text: "there are no current names from " + phrase(lost) + ", so failover goes to other datacenters"})
 	}
 	if slow := slices.Concat(by[condition.StateStale], by[condition.StateRecovering]); len(slow) > 0 {
-		r.add(Finding{State: Degraded, Topic: TopicWAN, Title: Naming("datacenter", summary.Few(slow), "is unstable", "are unstable"),
-			Text: "the names of " + phrase(slow) + " are stale, or were until a moment ago", Next: next})
+		r.add(Finding{problem: condition.DatacenterStale.About(slow...), Title: Naming("datacenter", summary.Few(slow), "is unstable", "are unstable"),
+			Text: "the names of " + phrase(slow) + " are stale, or were until a moment ago"})
 	}
 }
 
 // outage says why no server answers. Gossip distinguishes dead servers from a blocked server port.
 func (r *reportBuilder) outage() Finding {
-	f := Finding{State: Down, Topic: TopicServers, Title: "No server of " + r.Datacenter + " answers"}
+	f := Finding{problem: condition.NoServer, Title: "No server of " + r.Datacenter + " answers", Text: "no server answers RPC or gossip"}
 	if !r.local {
-		f.Text = "no server of " + r.Datacenter + " answers"
-		f.Next = "check the datacenter's name, its servers and the network path to them: consul federation status"
+		f.problem, f.Text = condition.DatacenterSilent.As(condition.Down).Under(TopicServers), "no server of "+r.Datacenter+" answers"
 		return f
 	}
-	alive := 0
-	for _, m := range r.Members(false) {
-		if m.Tags["role"] == "consul" && m.Status == memberAlive {
-			alive++
-		}
-	}
-	f.Text = "no server answers RPC or gossip"
-	f.Next = "start the servers; if they run, open the firewall to their server and gossip ports; if they are lost, follow docs/guides/recovery.md"
-	if r.Enrolment != nil {
-		f.Next += "; " + JoinAgain
-	}
-	if alive > 0 {
-		f.Text = fmt.Sprintf("no server answers RPC, although gossip reports %d as alive", alive)
-		f.Next = "unless the servers have just stopped, either a firewall blocks the server port (TCP 8300 by default) or TLS fails; " +
-			"run: consul doctor"
-	}
-	if r.Enrolment != nil && r.Enrolment().OlderServer != "" {
-		f.Next = `a server's disk seems to have been put back, so run "consul status" on the servers`
-	}
-	if r.Enrolment != nil && len(r.Enrolment().Clock.Conditions().Faults()) > 0 {
-		f.Next = "a wrong clock makes TLS fail, so correct the clock first"
+	if empty, intact := r.serversByData(); len(empty)+len(intact) > 0 {
+		f.problem = condition.ServerPortBlocked
+		f.Text = fmt.Sprintf("no server answers RPC, although gossip reports %d as alive", len(empty)+len(intact))
 	}
 	f.Text += "; DNS gives the last known answers, or SERVFAIL where a traffic policy sets MaxStale"
 	return f
@@ -97,30 +87,68 @@ func (r *reportBuilder) readVoters(ctx context.Context) {
 	if err := r.countVoters(ctx); err != nil {
 		r.unchecked(TopicServers, "the servers", err)
 	}
-	switch {
-	case !s.Leader:
-		f := Finding{State: Down, Topic: TopicServers, Title: "Quorum is lost in " + r.Datacenter,
-			Text: "there is no leader, so all writes fail, and DNS gives the last known answers",
-			Next: "start the missing servers, and do not delete any data directory; if the servers are lost, follow docs/guides/recovery.md"}
-		if len(s.Dead) > 0 {
-			f.Text += "; down: " + phrase(s.Dead)
-		}
-		if empty, intact := r.serversByData(); len(empty) > 0 && len(intact) > 0 {
-			f.Text += "; running without data, and so without a vote: " + phrase(empty)
-			f.Next = "start any other server that still has its data. Only if most servers have lost their data for good, " +
-				`follow "Most servers are lost" in docs/guides/recovery.md, which runs "consul operator raft recover" on ` +
-				phrase(intact) + ". Do not delete any data directory"
-		}
-		r.add(f)
-	case r.Name != "":
-	case len(s.Dead) > 0:
-		r.add(Finding{State: Degraded, Topic: TopicServers, Title: Naming("server", summary.Few(s.Dead), "is unhealthy", "are unhealthy"),
-			Text: "unhealthy: " + phrase(s.Dead) + "; the other servers have a leader, so writes work",
-			Next: "start them, or read their logs; the details are in: consul operator autopilot state"})
-	case s.Voters == 2:
-		r.add(Finding{State: Note, Topic: TopicServers, Text: "with two servers, the loss of either stops all writes",
-			Next: `add a third server; if one was removed, "consul members" shows it`})
+	if !s.Leader {
+		r.add(r.withoutLeader())
 	}
+	if !s.Leader || r.Name != "" {
+		return
+	}
+	for _, c := range s.Conditions(r.Enrolment != nil, r.remoteName()) {
+		r.add(NewFinding(c.Problem, Naming("server", summary.Few(s.Dead), "is unhealthy", "are unhealthy"), c.Text))
+	}
+}
+
+func (r *reportBuilder) withoutLeader() Finding {
+	s := r.report.Servers
+	f := Finding{problem: condition.NoLeader.About(s.Dead...), Title: "Quorum is lost in " + r.Datacenter,
+		Text: "there is no leader, so all writes fail, and DNS gives the last known answers"}
+	if s.Checked {
+		f.problem = WithoutLeader(s.Voters, s.Dead)
+	}
+	if r.isolated != "" && f.problem.Code == condition.NoElection.Code {
+		f.Title, f.Text = "Server "+r.isolated+" knows no leader", "server "+r.isolated+" knows no leader, so the writes that reach it fail"
+	}
+	if len(s.Dead) > 0 {
+		f.Text += "; down: " + phrase(s.Dead)
+	}
+	if empty, intact := r.serversByData(); len(empty) > 0 && len(intact) > 0 {
+		f.problem = condition.ServersWithoutData.With(phrase(intact))
+		f.Text += "; running without data, and so without a vote: " + phrase(empty)
+	}
+	return f
+}
+
+// WithoutLeader returns the problem of a datacenter that has no leader. "consul doctor" finds the dead voters by dialing them.
+func WithoutLeader(voters int, dead []string) condition.Problem {
+	switch {
+	case voters == 0:
+		return condition.ClusterNotFormed
+	case 2*len(dead) < voters:
+		return condition.NoElection
+	}
+	return condition.NoLeader.About(dead...)
+}
+
+// Conditions says how many more failures a datacenter with a leader survives. remote is its name, unless it is the agent's own.
+func (s Servers) Conditions(enrolled bool, remote string) (l condition.List) {
+	name := condition.OneName(s.Dead)
+	if _, err := netip.ParseAddrPort(name); err == nil { // gossip does not know the server's name
+		name = condition.OneName(nil)
+	}
+	down := condition.ServerDown.With(name)
+	if enrolled {
+		down = condition.EnrolledServerDown.With(remote, name)
+	}
+	const text = "unhealthy: %s; the other servers have a leader, so writes work, "
+	switch spare := s.Voters - len(s.Dead) - (s.Voters/2 + 1); {
+	case len(s.Dead) > 0 && spare <= 0:
+		l.Add(down.About(s.Dead...), text+"but the datacenter survives no further failure: the next one stops all writes", phrase(s.Dead))
+	case len(s.Dead) > 0:
+		l.Add(down.About(s.Dead...), text+"and the datacenter survives the failure of %d more", phrase(s.Dead), spare)
+	case s.Voters == 2:
+		l.Add(condition.TwoServers, "with two servers, the loss of either stops all writes")
+	}
+	return l
 }
 
 // serversByData returns the names of the live servers without data and with data, as gossip reports them. A server announces its
@@ -154,12 +182,15 @@ func (r *reportBuilder) countVoters(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.Voters, s.Dead = VotersOf(raft, nil)
+	var unhealthy []string
+	if r.isolated != "" {
+		unhealthy = append(unhealthy, r.isolated)
+	}
+	s.Voters, s.Dead = VotersOf(raft, unhealthy)
 	s.Checked = true
 	if len(raft.Foreign) > 0 && r.Name == "" {
-		r.add(Finding{State: Degraded, Topic: TopicServers, Title: "Two clusters share a gossip pool",
-			Text: "servers of another cluster are in the pool: " + phrase(raft.Foreign),
-			Next: `decide which cluster to keep; see "Two clusters in one pool" in docs/guides/cluster.md`})
+		r.add(Finding{problem: condition.TwoClusters, Title: "Two clusters share a gossip pool",
+			Text: "servers of another cluster are in the pool: " + phrase(raft.Foreign)})
 	}
 	r.findRemovedServers(ctx, raft)
 	if !s.Leader {
@@ -169,7 +200,6 @@ func (r *reportBuilder) countVoters(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var unhealthy []string
 	for _, m := range state.Servers {
 		if !m.Healthy {
 			unhealthy = append(unhealthy, m.Name)
@@ -190,11 +220,15 @@ func (r *reportBuilder) findRemovedServers(ctx context.Context, raft *rpc.RaftCo
 		r.unchecked(TopicServers, "the enrolled servers", err)
 		return
 	}
-	var missing []string
+	var missing, clients []string
 	empty, _ := r.serversByData()
 	for _, o := range out.Objects {
 		var m trust.Machine
-		if o == nil || json.Unmarshal(o.Value, &m) != nil || !m.Server || !catalog.EqualFold(m.Site.Datacenter, r.Datacenter) {
+		if o == nil || json.Unmarshal(o.Value, &m) != nil || !catalog.EqualFold(m.Site.Datacenter, r.Datacenter) {
+			continue
+		}
+		if !m.Server {
+			clients = append(clients, m.Name)
 			continue
 		}
 		if (!r.report.Servers.Leader && slices.Contains(empty, m.Name)) || slices.Contains(raft.Foreign, m.Name) {
@@ -204,10 +238,27 @@ func (r *reportBuilder) findRemovedServers(ctx context.Context, raft *rpc.RaftCo
 			missing = append(missing, m.Name)
 		}
 	}
+	r.noteAbsent(clients)
 	if slices.Sort(missing); len(missing) > 0 {
-		r.add(Finding{State: Degraded, Topic: TopicServers, Title: Naming("server", summary.Few(missing), "is missing", "are missing"),
-			Text: "enrolled, but not in the cluster: " + phrase(missing),
-			Next: "start them; if a server is gone for good, run: consul revoke NAME"})
+		r.add(Finding{problem: condition.ServerMissing.With(r.remoteName(), condition.OneName(missing)).About(missing...),
+			Title: Naming("server", summary.Few(missing), "is missing", "are missing"),
+			Text:  "enrolled, but not in the cluster: " + phrase(missing)})
+	}
+}
+
+// noteAbsent mentions the enrolled client agents that have left the pool, or have never joined it. They have no check that could fail.
+func (r *reportBuilder) noteAbsent(clients []string) {
+	if !r.local || !r.report.Servers.Leader {
+		return
+	}
+	present := map[string]bool{}
+	for _, m := range r.Members(false) {
+		present[catalog.Fold(m.Name)] = m.Status != memberLeft
+	}
+	absent := slices.DeleteFunc(clients, func(name string) bool { return present[catalog.Fold(name)] })
+	if slices.Sort(absent); len(absent) > 0 {
+		r.add(Finding{problem: condition.MachineAbsent.With("", condition.OneName(absent)).About(absent...),
+			Text: "enrolled, but not running: " + phrase(absent)})
 	}
 }
 

@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
-	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -15,10 +15,6 @@ const (
 	maxCauses = 200 // that are read and grouped
 	maxGroups = 20  // that become findings
 )
-
-// lastResort is the next step for a service whose check may be wrong.
-const lastResort = `if the check itself is wrong, correct it; ` +
-	`until then, LastResort = "critical" in a traffic policy keeps the instances in DNS`
 
 func (r *reportBuilder) summarize(ctx context.Context, q summary.Query) (summary.Result, error) {
 	out, err := rpc.Call(ctx, r.Caller, rpc.CatalogSummary, &rpc.SummaryRequest{ReadOptions: r.stale(), Query: q})
@@ -65,13 +61,12 @@ func (r *reportBuilder) readServices(ctx context.Context) {
 	}
 	r.readThresholds(ctx, degraded)
 	if len(groups) > maxGroups || causes.Matches > maxCauses {
-		r.add(Finding{State: Note, Topic: TopicChecks, Text: "more checks are failing than this report shows or counts",
-			Next: "the Overview of the web UI lists them all; for one service or node, run: consul status NAME"})
+		r.add(Finding{problem: condition.MoreChecksFail, Text: "more checks are failing than this report shows or counts"})
 	}
 }
 
 func (r *reportBuilder) findingOf(g *summary.Group) Finding {
-	f := Finding{State: Degraded, Topic: TopicChecks, Since: g.Since.At, Earlier: g.Since.Before}
+	f := Finding{problem: condition.CheckFails, Since: g.Since.At, Earlier: g.Since.Before}
 	f.Text = outputOf(g.Check, g.Text) + " on " + g.Nodes.Phrase(maxListed)
 	affected, down := g.Degraded, g.Down.Count > 0 && r.report.Services.Down.Count > 0 // a sidecar alone degrades its service
 	if g.Down.Count > 0 {
@@ -79,15 +74,11 @@ func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	} else if affected.Count == 0 {
 		affected = g.Nodes
 	}
-	f.Subject, f.Next = affected.Phrase(2), "consul status"
-	if !r.local {
-		f.Next += " -datacenter=" + shell.Word(r.Datacenter)
-	}
-	f.Next += " " + shell.Args(cmp.Or(g.Check.ServiceName, g.Check.Node))
+	f.Subject = affected.Phrase(2)
 	if g.Check.IsMaintenance() {
-		f.State, f.Text, f.Next = Note, "maintenance: "+f.Text, "when the work is done, run on that machine: consul maint -disable"
+		f.problem, f.Text = condition.NodeInMaintenance, "maintenance: "+f.Text
 		if id := g.Check.ServiceID; id != "" {
-			f.Next += " -service=" + shell.Word(id)
+			f.problem = condition.ServiceInMaintenance.With(id)
 		}
 		return f
 	}
@@ -96,21 +87,25 @@ func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	manyServices := down && many(r.report.Services.Down.Count, r.report.Services.All-1)
 	manyNodes := (down || silent) && many(g.Nodes.Count, r.report.Nodes-r.report.Servers.Voters)
 	f.Mass = manyServices || manyNodes
+	severity := condition.Degraded
 	if down {
-		f.State, f.Text = Down, r.withImpact(g.Down, f.Text)
+		severity, f.Text = condition.Down, r.withImpact(g.Down, f.Text)
 		if g.Degraded.Count > 0 {
 			f.Text += " (also degrades " + g.Degraded.Phrase(2) + ")"
 		}
 	}
 	switch {
 	case silent && (down || f.Mass):
-		f.Next = "start the agents; if they run, open the firewall between them and the servers; " +
-			`until then, LastResort = "unreachable" in a traffic policy keeps their instances in DNS`
+		f.problem = condition.ManyAgentsUnreachable
 	case silent:
-		f.Next = "start the agents; if they run, open the firewall between them and the servers"
+		f.problem = condition.AgentsUnreachable.About(g.Nodes.First...)
+		if g.Nodes.More() > 0 || !slices.Equal(g.Degraded.First, []string{catalog.ServiceConsul}) {
+			f.problem.Follows = nil // a finding about servers would not mention these nodes and services
+		}
 	case down && (f.Mass || g.Nodes.Count > 1):
-		f.Next += "; " + lastResort
+		f.problem = condition.ManyChecksFail
 	}
+	f.problem = f.problem.As(severity).With(r.remoteName(), cmp.Or(g.Check.ServiceName, g.Check.Node))
 	return f
 }
 

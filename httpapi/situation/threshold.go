@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"consul.internal/httpapi/steered"
+	"consul.internal/model/condition"
 	"consul.internal/steer"
 )
 
@@ -22,9 +23,8 @@ func (r *reportBuilder) readThresholds(ctx context.Context, services []string) {
 	together(ctx, impactTimeout, steps...)
 	for i, name := range unique {
 		if below[i] {
-			r.add(Finding{State: Degraded, Topic: TopicChecks, Subject: name,
-				Text: "the share of healthy instances is below LastResortBelow, so clients also get failing instances as a last resort",
-				Next: `repair the instances, or correct their check if it is wrong; "consul explain" shows the shares`})
+			r.add(Finding{problem: condition.BelowThreshold, Subject: name,
+				Text: "the share of healthy instances is below LastResortBelow, so clients also get failing instances as a last resort"})
 		}
 	}
 }

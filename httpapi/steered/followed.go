@@ -75,11 +75,9 @@ func (f *followed) expire() {
 	maps.DeleteFunc(f.used, func(_ followedName, at time.Time) bool { return time.Since(at) > followedIdle })
 }
 
-const limitRemedy = "give the proxies at this agent tokens that may read fewer services, or let them use a server's steered port"
-
 func (f *followed) errLimit() error {
 	return fault.Newf(fault.Unavailable, "the steered port lists at most %d names, including their remote targets, and there are more: %s",
-		f.limit, limitRemedy)
+		f.limit, condition.SteeredPortFull.Next())
 }
 
 // PortStatus is the body of GET /v1/agent/steered-port.
@@ -105,12 +103,13 @@ func (h *Handler) PortStatus() PortStatus {
 func (s PortStatus) Conditions() (l condition.List) {
 	switch {
 	case s.Names > s.Limit:
-		l.Add(condition.Degraded, "proxies", limitRemedy,
+		l.Add(condition.SteeredPortFull,
 			"the steered port refuses to list the services, so proxies get no updates: it needs at least %d names, and the limit is %d", s.Names, s.Limit)
 	case s.Names > 0 && 4*s.Names >= 3*s.Limit:
-		l.Add(condition.Advice, "proxies", limitRemedy, "the steered port follows %d names, and refuses to list more than %d", s.Names, s.Limit)
+		l.Add(condition.SteeredPortFull.As(condition.Advice),
+			"the steered port follows %d names, and refuses to list more than %d", s.Names, s.Limit)
 	case s.Names > 0:
-		l.Add(condition.OK, "proxies", "", "the steered port follows %d of at most %d names", s.Names, s.Limit)
+		l.Pass("proxies", "the steered port follows %d of at most %d names", s.Names, s.Limit)
 	}
 	return l
 }

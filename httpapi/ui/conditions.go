@@ -19,14 +19,14 @@ func (c *call) reported(r *situation.Report) (all []finding) {
 		"upstreams":             {"dns", "See the upstreams"},
 		"dns":                   {"dns", "See DNS"},
 	}
-	for _, f := range r.Findings {
+	for _, f := range r.Causes() {
 		state := map[situation.State]string{situation.Down: broken, situation.Degraded: degraded}[f.State]
 		if state == "" || f.Topic == situation.TopicChecks {
 			continue
 		}
 		to := cmp.Or(pages[f.Topic], [2]string{"nodes", "See the nodes"})
-		shown := finding{state, shorten(f.Title, outputShort), sentence(f.Text) + " " + sentence(f.Next), c.link(c.dc, to[0]), to[1]}
-		if f.Topic == situation.TopicRemovals { // the command must stay as it is
+		shown := finding{state, shorten(f.Title, outputShort), sentence(f.Text) + " Next step: " + f.Next, c.link(c.dc, to[0]), to[1]}
+		if f.Topic == situation.TopicRemovals { // the text says when not to run the command
 			shown.Text = f.Text + ". Next step: " + f.Next
 		}
 		if !r.Servers.Reached {

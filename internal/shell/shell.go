@@ -46,6 +46,22 @@ func Args(args ...string) string {
 	return strings.Join(words, " ")
 }
 
+// Command is a program and its arguments, as a list of words.
+type Command []string
+
+// String returns the line that a shell splits into these words. Of a word such as -flag=value, it quotes only the value.
+func (c Command) String() string {
+	words := make([]string, len(c))
+	for i, word := range c {
+		if flag, value, ok := strings.Cut(word, "="); ok && strings.HasPrefix(flag, "-") {
+			words[i] = Word(flag) + "=" + Word(value)
+		} else {
+			words[i] = Word(word)
+		}
+	}
+	return strings.Join(words, " ")
+}
+
 func isSpecial(r rune) bool {
 	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("@%_+:,./-", r)
 }

@@ -17,7 +17,7 @@ const overflowUID = 65534
 // Rule. No real user has this number.
 const unknownUID = 1<<32 - 1
 
-// Finding describes a problem with the host's setup that affects caller identification, and how to fix it.
+// Finding is the form in which the proxy's status carries condition.CallersUnidentified.
 type Finding struct{ Problem, Cure string }
 
 // Caller identifies the local process that opened a connection.

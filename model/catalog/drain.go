@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -68,7 +67,7 @@ func (d *Drain) Includes(o *Drain) bool {
 
 // Conditions returns an advisory about the drain, so that operators can see why instances are missing from DNS.
 func (d *Drain) Conditions() (l condition.List) {
-	l.Add(condition.Advice, "drains", "if the work is done, run: consul drain cancel "+shell.Args(d.ID),
+	l.Add(condition.DrainActive.With(d.ID),
 		"a drain takes %s out of the answers until %s", d.Selection(), d.Until.UTC().Format(time.RFC3339))
 	return l
 }

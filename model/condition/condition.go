@@ -1,34 +1,28 @@
-// Package condition describes a component's problems and their remedies.
+// Package condition declares every problem that the product diagnoses, with its remedy.
 //
-// Each component's status type has a Conditions method, which chooses the severity and the messages. "consul doctor", "consul
-// federation status" and the web UI only display the result. The methods use only the JSON of already released HTTP endpoints, so a
-// newer CLI can also diagnose an older agent.
+// A Problem is declared once, in one of the files problems_*.go. A Condition is one occurrence of it. Each component's status type has
+// a Conditions method, which finds them. "consul status", "consul doctor" and the web UI only display the result. The methods use only
+// the JSON of HTTP endpoints, so a newer CLI can also diagnose an older agent.
 package condition
 
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
-// Severity says how bad a condition is. A greater value is worse.
-type Severity int
-
-const (
-	OK       Severity = iota
-	Advice            // the component works, but an operator should know
-	Degraded          // the component has partly failed, or will stop working
-	Down              // the component does not work
-)
-
-// IsFault reports whether an operator must act.
-func (s Severity) IsFault() bool { return s >= Degraded }
-
-// Condition is one fact about the health of a component.
+// Condition is one fact about the health of a component. If the component is healthy, the Problem has only a topic.
 type Condition struct {
-	Topic    string // one word for the component, such as "zones"
-	Severity Severity
-	Text     string
-	Remedy   string // empty for OK
+	Problem
+	Text string
+}
+
+// String returns the condition and its remedy as one message.
+func (c Condition) String() string {
+	if c.Severity == OK {
+		return c.Text
+	}
+	return c.Text + ": " + c.Next()
 }
 
 // Reporter is implemented by the status type of each component.
@@ -39,14 +33,37 @@ type List []Condition
 // Conditions makes a List a Reporter.
 func (l List) Conditions() List { return l }
 
-// Add appends a condition with a formatted text.
-func (l *List) Add(s Severity, topic, remedy, format string, args ...any) {
-	*l = append(*l, Condition{Topic: topic, Severity: s, Text: fmt.Sprintf(format, args...), Remedy: remedy})
+// Add appends an occurrence of a problem.
+func (l *List) Add(p Problem, format string, args ...any) {
+	*l = append(*l, Condition{p, fmt.Sprintf(format, args...)})
 }
+
+// Pass appends the result of a check that has found nothing wrong.
+func (l *List) Pass(topic, format string, args ...any) { l.Add(Problem{Topic: topic}, format, args...) }
 
 // Faults returns the conditions on which an operator must act.
 func (l List) Faults() List {
 	return slices.DeleteFunc(slices.Clone(l), func(c Condition) bool { return !c.Severity.IsFault() })
+}
+
+// Has reports whether a problem occurs in l.
+func (l List) Has(p Problem) bool {
+	return slices.ContainsFunc(l, func(c Condition) bool { return c.Code == p.Code })
+}
+
+// CauseOf returns the code of a fault in l that explains p, or "". If both have subjects, the faults must cover all those of p.
+func (l List) CauseOf(p Problem) Code {
+	open := slices.Clone(p.Subjects)
+	for _, c := range l {
+		if !c.Severity.IsFault() || !slices.Contains(p.Follows, c.Code) {
+			continue
+		}
+		open = slices.DeleteFunc(open, func(s string) bool { return len(c.Subjects) == 0 || slices.Contains(c.Subjects, s) })
+		if len(open) == 0 {
+			return c.Code
+		}
+	}
+	return ""
 }
 
 // Each combines a slice of Reporters into a single Reporter.
@@ -58,4 +75,18 @@ func (e Each[R]) Conditions() (all List) {
 		all = append(all, r.Conditions()...)
 	}
 	return all
+}
+
+// Footnote ends a report in which some causes have hidden their consequences.
+func Footnote(causes, hidden []Code) string {
+	join := func(codes []Code) string {
+		var words []string
+		for _, c := range codes {
+			if !slices.Contains(words, string(c)) {
+				words = append(words, string(c))
+			}
+		}
+		return strings.Join(words, ", ")
+	}
+	return "These problems follow from " + join(causes) + ", and only -format=json shows them: " + join(hidden) + ". See docs/reference/problems.md."
 }

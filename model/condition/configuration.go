@@ -10,9 +10,6 @@ import (
 // maxErrorText is how many characters of an error a condition quotes.
 const maxErrorText = 600
 
-// MachinePortRemedy says what to do when another program has the port that "consul resolver on" has asked for.
-const MachinePortRemedy = `stop the program that "sudo ss -lnp 'sport = :53'" shows and restart the agent, or run: sudo consul resolver off`
-
 // Configuration compares a running agent with its configuration files. It is the body of GET /v1/agent/configuration.
 type Configuration struct {
 	Unit        string   `json:",omitempty"` // the packaged systemd unit that reads the files
@@ -36,37 +33,32 @@ func (d VolatileDir) Problem() string {
 	return fmt.Sprintf("%s %q is not on a volume, so its data is lost when the container is replaced", d.Key, d.Path)
 }
 
-// Remedy says how to keep the data.
-func (VolatileDir) Remedy() string {
-	return `stop the container, copy the directory to a volume with "docker cp", and mount that volume at the same path`
-}
-
 // Conditions reports each difference between the agent and its files as a fault, and volatile directories as advice.
 func (c *Configuration) Conditions() (l List) {
-	const topic = "configuration"
 	reload, restart := "run: consul reload", "restart the agent"
 	if c.Unit != "" {
 		reload, restart = "run: sudo systemctl reload "+shell.Args(c.Unit), "run: sudo systemctl restart "+shell.Args(c.Unit)
 	}
 	switch {
 	case c.StartError != "" && c.ReloadError != "":
-		l.Add(Degraded, topic, "correct that, and then "+reload,
+		l.Add(ReloadFails.Detailed("correct that, and then "+reload),
 			"the last reload failed, and the agent would not start again: %s", oneLine(c.StartError))
 	case c.StartError != "":
-		l.Add(Degraded, topic, "correct that, and then "+reload, "the agent would not start again: %s", oneLine(c.StartError))
+		l.Add(ReloadFails.Detailed("correct that, and then "+reload), "the agent would not start again: %s", oneLine(c.StartError))
 	case c.ReloadError != "":
-		l.Add(Degraded, topic, "if that is corrected, "+reload, "the last reload failed: %s", oneLine(c.ReloadError))
+		l.Add(ReloadFails.Detailed("if that is corrected, "+reload), "the last reload failed: %s", oneLine(c.ReloadError))
 	case len(c.NeedReload) > 0:
-		l.Add(Degraded, topic, reload, "the agent has not loaded the changes to %s", strings.Join(c.NeedReload, ", "))
+		l.Add(ReloadNeeded.Detailed(reload), "the agent has not loaded the changes to %s", strings.Join(c.NeedReload, ", "))
 	}
 	if len(c.NeedRestart) > 0 {
-		l.Add(Degraded, topic, restart, "the changes to %s take effect only at a restart", strings.Join(c.NeedRestart, ", "))
+		l.Add(RestartNeeded.Detailed(restart), "the changes to %s take effect only at a restart", strings.Join(c.NeedRestart, ", "))
 	}
 	if c.PortError != "" {
-		l.Add(Degraded, topic, MachinePortRemedy, "the agent runs without the port that resolv.conf names: %s", oneLine(c.PortError))
+		l.Add(ResolverPortTaken.Under("configuration"),
+			"the agent runs without the port that resolv.conf names: %s", oneLine(c.PortError))
 	}
 	for _, d := range c.VolatileDirs {
-		l.Add(Advice, topic, d.Remedy(), "%s", d.Problem())
+		l.Add(DataNotOnVolume, "%s", d.Problem())
 	}
 	return l
 }

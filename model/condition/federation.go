@@ -100,10 +100,12 @@ type ServerLink struct {
 	LocalServer string
 }
 
-// FederationProblem is a fault between datacenters that an operator must correct.
+// FederationProblem is the form in which a Condition between datacenters travels.
 type FederationProblem struct {
 	Datacenter string // the affected remote datacenter; "" if unknown
 	Text       string // one line with the cause and what to do
+	Code       Code   `json:",omitempty"` // empty before release 0.6.0
+	Value      string `json:",omitempty"` // for the placeholder in the problem's remedy
 }
 
 // ReportedProblem is a FederationProblem together with the local servers that reported it.
@@ -129,23 +131,25 @@ func (o *Overview) Conditions() (l List) {
 	for _, dc := range o.Datacenters {
 		switch dc.State {
 		case StateRecovering:
-			l.Add(dc.State.Severity(), "wan", "wait ten seconds; if it is lost again, check the path to it",
-				"%s is back, but failover still skips it", dc.Datacenter)
+			l.Add(DatacenterRecovering, "%s is back, but failover still skips it", dc.Datacenter)
 		case StateStale, StateLost:
 			age := "have never been current"
 			if dc.NamesAge != nil {
 				age = "are " + dc.NamesAge.Round(time.Second).String() + " old"
 			}
-			l.Add(dc.State.Severity(), "wan", "check its servers, its leader and the path to it; consul federation status shows all datacenters",
-				"%s is %s: its names %s at server %s", dc.Datacenter, dc.State, age, o.Server)
+			problem := DatacenterLost
+			if dc.State == StateStale {
+				problem = DatacenterStale
+			}
+			l.Add(problem.About(dc.Datacenter), "%s is %s: its names %s at server %s", dc.Datacenter, dc.State, age, o.Server)
 		}
 	}
 	for _, problem := range o.Problems {
-		l.Add(Degraded, "wan", "follow the advice in this message, and check again with: consul federation status", "%s",
+		l.Add(Lookup(problem.Code, FederationOther).With(problem.Value).About(problem.Datacenter), "%s",
 			strings.ReplaceAll(problem.String(), "\n", `\n`))
 	}
 	if remote := len(o.Datacenters) - 1; remote > 0 && len(l) == 0 {
-		l.Add(OK, "wan", "", "the names of all remote datacenters (%d) are current at server %s", remote, o.Server)
+		l.Pass("wan", "the names of all remote datacenters (%d) are current at server %s", remote, o.Server)
 	}
 	return l
 }

@@ -129,30 +129,33 @@ func (z Description) Conditions(now time.Time) (l condition.List) {
 	if z.Type() != Secondary {
 		return nil
 	}
-	remedy := `check the primary; "consul dns zone status ` + shell.Args(z.Name) + `" shows the details`
 	cause := z.Copy.Error
 	if cause == "" {
 		cause = "the leader of the primary datacenter has not reported a check"
 	}
 	switch state := z.Copy.State(now); state {
 	case CopyEmpty:
-		l.Add(state.Severity(), "zones", remedy, "secondary zone %s has never been copied, so lookups in it return SERVFAIL: %s", z.Name, cause)
+		l.Add(condition.SecondaryZoneOutdated.As(state.Severity()).With(z.Name),
+			"secondary zone %s has never been copied, so lookups in it return SERVFAIL: %s", z.Name, cause)
 	case CopyExpired:
-		l.Add(state.Severity(), "zones", remedy, "secondary zone %s expired at %s, so its answers are stale: %s", z.Name, z.Copy.Expires, cause)
+		l.Add(condition.SecondaryZoneOutdated.As(state.Severity()).With(z.Name),
+			"secondary zone %s expired at %s, so its answers are stale: %s", z.Name, z.Copy.Expires, cause)
 	case CopyHeld:
-		l.Add(state.Severity(), "zones", remedy, "a transfer of secondary zone %s is held: %s", z.Name, cause)
+		l.Add(condition.SecondaryZoneOutdated.As(state.Severity()).With(z.Name),
+			"a transfer of secondary zone %s is held: %s", z.Name, cause)
 	case CopyFailing:
-		l.Add(state.Severity(), "zones", remedy, "secondary zone %s is not being copied, and expires at %s: %s", z.Name, z.Copy.Expires, cause)
+		l.Add(condition.SecondaryZoneOutdated.As(state.Severity()).With(z.Name),
+			"secondary zone %s is not being copied, and expires at %s: %s", z.Name, z.Copy.Expires, cause)
 	case CopyOK:
-		l.Add(condition.OK, "zones", "", "secondary zone %s has the serial %d of its primary", z.Name, z.Serial)
+		l.Pass("zones", "secondary zone %s has the serial %d of its primary", z.Name, z.Serial)
 	}
 	if z.Copy.LeftOut > 0 {
-		l.Add(condition.Advice, "zones", `correct them at the primary; "consul dns zone status `+shell.Args(z.Name)+`" lists them`,
-			"secondary zone %s omits records that Consul does not accept: %d", z.Name, z.Copy.LeftOut)
+		l.Add(condition.SecondaryZoneIncomplete.With(z.Name),
+			"secondary zone %s omits records that the servers do not accept: %d", z.Name, z.Copy.LeftOut)
 	}
 	for _, name := range z.Uncopied {
 		problem, remedy := z.uncopiedText(name)
-		l.Add(condition.Advice, "zones", remedy, "%s", problem)
+		l.Add(condition.DelegationUncopied.Detailed(remedy), "%s", problem)
 	}
 	return l
 }

@@ -11,9 +11,6 @@ import (
 // BINDLimit is the default of max-records-per-type and of max-types-per-name, since BIND 9.18.28.
 const BINDLimit = 100
 
-// ExcessRemedy says what to do about an Excess.
-const ExcessRemedy = "set max-records-per-type and max-types-per-name to 0 in the zone's block of named.conf"
-
 // Excess is a name with more than BINDLimit record types, or with more than BINDLimit records of one type.
 type Excess struct {
 	Key       // without a type if the name has too many types

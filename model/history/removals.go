@@ -301,3 +301,16 @@ func (m *Removals) Find(zone, name string) *Removal {
 	}
 	return nil
 }
+
+// Vanished returns the readable services that have not returned, the newest first, and at most massServices of them.
+func (m *Removals) Vanished(readable func(name string) bool) (names []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.services.expire(m.now())
+	for _, r := range slices.Backward(m.services.list) {
+		if !r.returned && len(names) < massServices && readable(r.Name) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}

@@ -1,14 +1,10 @@
 package lineage
 
 import (
+	"cmp"
 	"strings"
 
 	"consul.internal/model/condition"
-)
-
-const (
-	topic = "servers"
-	guide = `"After a disk was put back" in docs/guides/recovery.md`
 )
 
 // Report is what one server has to tell an operator about the histories of its cluster. It lists servers by node name.
@@ -24,29 +20,31 @@ type Report struct {
 	RefusesWrites bool `json:",omitempty"`
 	// Outdated lists the servers that have led another history, and whose release cannot give way.
 	Outdated []string `json:",omitempty"`
+	// DiskFails is set while the server cannot add to its history, because its disk is full or hangs.
+	DiskFails bool `json:",omitempty"`
 }
 
 // Conditions returns the faults in r.
 func (r Report) Conditions() (l condition.List) {
+	if r.DiskFails {
+		l.Add(condition.ServerDiskFails.With(r.Node).About(r.Node), "the disk of server %s is full or hangs, so that server takes no part in the cluster", r.Node)
+	}
 	if len(r.Rivals) > 0 {
 		severity, writes := condition.Degraded, ""
 		if r.RefusesWrites {
 			severity, writes = condition.Down, "; it refuses writes meanwhile"
 		}
-		remedy := "choose the history to keep, as " + guide + " says"
-		if len(r.Missing) > 0 {
-			remedy = "start " + strings.Join(r.Missing, ", ") + ", and delete no data directory; if that is impossible, " + remedy
-		}
-		l.Add(severity, topic, remedy, "server %s holds another history of the data than %s, because a disk was put back, "+
-			"and neither history has a majority of the voters%s", r.Node, strings.Join(r.Rivals, ", "), writes)
+		l.Add(condition.TwoHistories.As(severity).With(cmp.Or(strings.Join(r.Missing, ", "), "all servers")),
+			"server %s holds another history of the data than %s, because a disk was put back, "+
+				"and neither history has a majority of the voters%s", r.Node, strings.Join(r.Rivals, ", "), writes)
 	}
 	for _, name := range r.Outdated {
-		l.Add(condition.Degraded, topic, "upgrade "+name+" to release 0.6.0 or later; the servers then decide by themselves",
+		l.Add(condition.HistoryOfOldRelease.With(name),
 			"server %s does not follow server %s, which has led another history of the data and runs a release that cannot give way",
 			r.Node, name)
 	}
 	for _, path := range r.Saved {
-		l.Add(condition.Degraded, topic, "repeat the lost changes that you need, and then move the file out of its directory; see "+guide,
+		l.Add(condition.HistoryDropped,
 			"server %s has dropped its history of the data for that of the other servers, because a disk was put back or the cluster "+
 				"was recovered. Writes, deletions and restores that only it had are undone. Its former state is saved there in %s", r.Node, path)
 	}

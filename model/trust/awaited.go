@@ -1,11 +1,10 @@
 package trust
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
-	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -35,14 +34,7 @@ func (a *BootstrapWait) Conditions() (l condition.List) {
 		return nil
 	}
 	waiting, missing := strings.Join(a.Waiting, ", "), strings.Join(a.Missing, ", ")
-	var revocations []string
-	for _, name := range a.Missing {
-		revocations = append(revocations, `"consul revoke `+shell.Args(name)+`"`)
-	}
-	remedy := fmt.Sprintf("start %s. Only if those servers are gone for good, run on %s: "+
-		"echo 'bootstrap_expect = %d' | sudo tee /etc/consul.d/expect.hcl && sudo systemctl restart consul. "+
-		`Then delete that file, and run %s; see "Into a new cluster" in docs/guides/backup.md`,
-		missing, waiting, len(a.Waiting), strings.Join(revocations, " and "))
-	l.Add(condition.Down, "bootstrap", remedy, "the running servers (%s) have no data, and wait for %s to bootstrap a cluster", waiting, missing)
+	l.Add(condition.BootstrapWaits.With(missing, waiting, strconv.Itoa(len(a.Waiting)), condition.OneName(a.Missing)),
+		"the running servers (%s) have no data, and wait for %s to bootstrap a cluster", waiting, missing)
 	return l
 }

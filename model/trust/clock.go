@@ -52,23 +52,21 @@ func (id *Identity) Clock() (c Clock) {
 
 // Conditions reports clocks that differ, and certificates that are not valid yet.
 func (c Clock) Conditions() (l condition.List) {
-	const topic, set = "clock", "run: timedatectl set-ntp true"
 	now, say := time.Now(), func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 	if c.SkewTo != "" {
 		direction := "ahead of"
 		if c.Skew < 0 {
 			direction = "behind"
 		}
-		l.Add(condition.Degraded, topic, "on the machine whose clock is wrong, "+set,
+		l.Add(condition.ClockDiffers,
 			"this machine's clock is %s %s that of server %s", c.Skew.Abs().Round(time.Minute), direction, c.SkewTo)
 	}
 	switch {
 	case now.Before(c.Starts):
-		l.Add(condition.Down, topic, "if this clock is wrong, "+set+". Otherwise correct the servers' clocks, and the running agent "+
-			`renews its certificate; for a branch, also run "consul tls ca replace" at the hub`,
+		l.Add(condition.CertificateNotYetValid,
 			"this machine's certificate is not valid yet: it starts at %s, and the clock says %s", say(c.Starts), say(now))
 	case now.Before(c.RootStarts):
-		l.Add(condition.Advice, topic, "if this clock is wrong, "+set+". Otherwise run: consul tls ca replace",
+		l.Add(condition.RootNotYetValid,
 			"the root certificate is not valid yet: it starts at %s, and the clock says %s. Agents accept it anyway",
 			say(c.RootStarts), say(now))
 	}

@@ -247,7 +247,7 @@ func (d *Dialer) problems() (all []condition.FederationProblem) {
 }
 
 func (p *path) problem() condition.FederationProblem {
-	return condition.FederationProblem{Datacenter: p.datacenter, Text: fmt.Sprintf(
+	return condition.FederationProblem{Code: condition.LargePacketsDropped.Code, Datacenter: p.datacenter, Text: fmt.Sprintf(
 		"the path to %s silently drops packets of more than %d bytes, so this server uses smaller ones: "+
 			"let ICMP \"packet too big\" pass the firewalls, or set the MTU of the route to %[2]d at both ends",
 		cmp.Or(p.datacenter, p.host), p.size)}

@@ -205,3 +205,22 @@ func (s *Ops) targetExists(n authdns.Name) bool {
 	}
 	return st.HasService(n.Label)
 }
+
+// addLooseAliases adds the ALIAS records of z that this datacenter serves to a ZoneListReply.LooseAliases.
+func (s *Ops) addLooseAliases(to map[string]string, z *dnszone.Zone) {
+	const most = 32 // the caller looks up each service, which may fail over
+	parser := s.names()
+	for set := range z.All() {
+		servedHere := set.Datacenter == "" || set.Datacenter == s.Config.Datacenter
+		if set.Type != dnszone.ALIAS || !servedHere || len(to) == most {
+			continue
+		}
+		switch target := parser.Parse(set.Target()); {
+		case s.targetExists(target):
+		case target.Kind == authdns.Node:
+			to[dnszone.Display(set.Name)] = ""
+		default:
+			to[dnszone.Display(set.Name)] = target.Label
+		}
+	}
+}

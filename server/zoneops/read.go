@@ -18,9 +18,12 @@ func (s *Ops) list(ctx context.Context, in *rpc.ZoneListRequest) (*rpc.ZoneListR
 	}
 	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, all := s.Store.State().Zones(ws)
-		out.Zones, out.Sum = nil, 0
+		out.Zones, out.Sum, out.LooseAliases = nil, 0, map[string]string{}
 		for _, z := range authz.Readable(v, all, func(z *dnszone.Zone) bool { return v.MayRead(acl.DNSZone, dnszone.Display(z.Name)) }) {
 			out.Sum += z.Sum()
+			if in.Aliases && v.Authorizer.Under(acl.Service, "", acl.Read) && v.Authorizer.Under(acl.Node, "", acl.Read) {
+				s.addLooseAliases(out.LooseAliases, z)
+			}
 			if z.ModifyIndex > in.Since && (in.KnowsTypes || in.Complete || z.Info().Description().RefuseRead() == nil) {
 				out.Zones = append(out.Zones, describe(z))
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"consul.internal/internal/warning"
+	"consul.internal/model/condition"
 	"consul.internal/model/dnszone"
 	"consul.internal/server/authz"
 )
@@ -101,7 +102,7 @@ func (s *Ops) warnOfExcesses(list *warning.List, before []*dnszone.Set, after it
 	}
 	for _, e := range dnszone.Excesses(after, s.domain()) {
 		if !known[e.Key] {
-			list.Addf("%s: %s", e, dnszone.ExcessRemedy)
+			list.Addf("%s: %s", e, condition.RecordSetLarge.Next())
 		}
 	}
 }

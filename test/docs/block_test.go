@@ -56,7 +56,7 @@ func glob(t *testing.T, pattern string) []string {
 // pages returns the README and the pages of the manual, except the generated ones.
 func pages(t *testing.T) []string {
 	t.Helper()
-	generated := []string{"docs/reference/commands.md", "docs/reference/configuration.md", "docs/reference/metrics.md"}
+	generated := []string{"docs/reference/commands.md", "docs/reference/configuration.md", "docs/reference/metrics.md", "docs/reference/problems.md"}
 	return slices.DeleteFunc(append(glob(t, "docs/*/*.md"), "README.md"), func(page string) bool { return slices.Contains(generated, page) })
 }
 

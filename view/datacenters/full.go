@@ -65,11 +65,12 @@ func (copies FullCopies) Conditions() (l condition.List) {
 		dcs := strings.Join(byState[state], ", ")
 		switch why, remedy := withoutCopy(state); {
 		case state == view.FullCurrent:
-			l.Add(condition.OK, "names", "", "this agent keeps all names of %s that its DNS token may read (%d names, %.1f MiB)", dcs, names, float64(bytes)/(1<<20))
+			l.Pass("names",
+				"this agent keeps all names of %s that its DNS token may read (%d names, %.1f MiB)", dcs, names, float64(bytes)/(1<<20))
 		case remedy == "":
-			l.Add(condition.OK, "names", "", asked, dcs, why)
+			l.Pass("names", asked, dcs, why)
 		default:
-			l.Add(condition.Advice, "names", remedy, asked, dcs, why)
+			l.Add(condition.NoFullCopy.Detailed(remedy), asked, dcs, why)
 		}
 	}
 	return l

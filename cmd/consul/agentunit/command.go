@@ -13,15 +13,13 @@ import (
 	"strings"
 
 	"consul.internal/configs"
-	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
 // checkCommand returns a fault if the next start of a running unit would use a different command line from the running agent's.
 func checkCommand(unit string, set properties) (l condition.List) {
-	const topic = "agent"
 	if set["NeedDaemonReload"] == "yes" || hasNewFiles(set, "/etc/systemd/system") || hasNewFiles(set, "/run/systemd/system") {
-		l.Add(condition.Degraded, topic, "run: sudo systemctl daemon-reload; then check again",
+		l.Add(condition.UnitNotLoaded,
 			"systemd has not loaded the changed files of the unit %s, so the next start cannot be checked", unit)
 		return l
 	}
@@ -32,12 +30,11 @@ func checkCommand(unit string, set properties) (l condition.List) {
 		return nil
 	}
 	if err := tryCommand(strings.Fields(line), set.user()); err != nil {
-		l.Add(condition.Degraded, topic,
-			`correct ExecStart in the file that "systemctl cat `+shell.Args(unit)+`" shows, and run: sudo systemctl daemon-reload`,
+		l.Add(condition.UnitCommandInvalid.With(unit),
 			"the agent would not start again with the new command line of the unit %s: %s", unit, strings.Join(strings.Fields(err.Error()), " "))
 		return l
 	}
-	l.Add(condition.Degraded, topic, "run: sudo systemctl restart "+shell.Args(unit),
+	l.Add(condition.RestartNeeded.Under("agent").With(unit),
 		"the new command line of the unit %s takes effect only at a restart", unit)
 	return l
 }

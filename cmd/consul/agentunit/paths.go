@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -18,7 +17,7 @@ func checkPaths(unit, shown string) (l condition.List) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		for _, path := range requiredPaths(key, value) {
 			if _, err := os.Stat(path); filepath.IsAbs(path) && errors.Is(err, fs.ErrNotExist) {
-				l.Add(condition.Degraded, "agent", `create it, or correct the file that "systemctl cat `+shell.Args(unit)+`" shows`,
+				l.Add(condition.UnitPathMissing.With(unit),
 					"the agent would not start again, because %s of the unit %s needs %s, which is missing", key, unit, path)
 			}
 		}

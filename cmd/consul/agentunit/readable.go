@@ -11,7 +11,6 @@ import (
 	"syscall"
 
 	"consul.internal/configs"
-	"consul.internal/internal/shell"
 )
 
 // Unreadable is a file or directory that the agent needs, and that its user cannot read.
@@ -22,11 +21,6 @@ type Unreadable struct {
 
 func (e Unreadable) Error() string {
 	return fmt.Sprintf("the agent's user %s cannot read %s, so the agent would neither reload nor start", e.User.Name, e.Path)
-}
-
-// Remedy returns the next step.
-func (e Unreadable) Remedy() string {
-	return "run: sudo chgrp " + shell.Args(e.User.Group, e.Path) + " && sudo chmod g+rX " + shell.Args(e.Path)
 }
 
 // Unreadable returns the files of s that u cannot read, or the directories that block u's access to them.

@@ -90,24 +90,22 @@ func (u *User) CheckFiles(s *configs.Settings) (l condition.List) {
 	if u == nil {
 		return nil
 	}
-	const topic = "configuration"
 	b := u.sandbox
 	for _, target := range linkTargets(s) {
 		if isBelow(target, b.hidden, b.private) && !isBelow(target, b.bound) {
-			l.Add(condition.Degraded, topic, "put the file itself into the configuration's directory",
-				"the unit's sandbox hides %s, so the agent would neither reload nor start", target)
+			l.Add(condition.FileHidden, "the unit's sandbox hides %s, so the agent would neither reload nor start", target)
 		}
 	}
 	if len(l) == 0 { // other permissions would not help
 		for _, file := range u.Unreadable(s) {
-			l.Add(condition.Degraded, topic, file.Remedy(), "%v", file)
+			l.Add(condition.FileUnreadable.With(file.User.Group, file.Path), "%v", file)
 		}
 	}
 	for _, o := range s.Outputs() {
 		switch path := resolve(filepath.Join("/", o.Path)); { // a unit works in the root directory
 		case isBelow(path, b.private, b.bound), isBelow(o.Path, []string{"/dev", "/proc"}): // such as /dev/stdout
 		case isBelow(path, b.hidden), b.strict && !isBelow(path, b.writable):
-			l.Add(condition.Degraded, topic, "choose a path in one of the unit's directories: "+strings.Join(b.created, ", "),
+			l.Add(condition.PathOutsideSandbox.With(strings.Join(b.created, ", ")),
 				"%s: the unit's sandbox forbids writing %s, so the agent would not start", o.Key, path)
 		default:
 			var err error
@@ -115,8 +113,7 @@ func (u *User) CheckFiles(s *configs.Settings) (l condition.List) {
 			// Without systemd, there is no way to know which directories would be created at startup.
 			comesLater := errors.Is(err, fs.ErrNotExist) && (b.created == nil || slices.Contains(b.created, filepath.Dir(path)))
 			if err != nil && !comesLater {
-				l.Add(condition.Degraded, topic, "let the user "+u.Name+" write there, or choose another path",
-					"%v, so the agent would not start", err)
+				l.Add(condition.PathUnwritable.With(u.Name), "%v, so the agent would not start", err)
 			}
 		}
 	}

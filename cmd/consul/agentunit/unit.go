@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"strings"
 
-	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 )
 
@@ -32,11 +31,9 @@ func CheckBoot(ctx context.Context, ask Ask, unit string) (l condition.List) {
 	}
 	switch state := ask(ctx, "is-enabled", unit); {
 	case strings.HasPrefix(state, "masked"):
-		l.Add(condition.Degraded, "agent", "run: sudo systemctl unmask "+shell.Args(unit),
-			"the unit %s is masked, so the agent would not start again", unit)
+		l.Add(condition.UnitMasked.With(unit), "the unit %s is masked, so the agent would not start again", unit)
 	case state == "disabled" || state == "enabled-runtime":
-		l.Add(condition.Degraded, "agent", "run: sudo systemctl enable "+shell.Args(unit),
-			"the unit %s is not enabled, so the agent would not start after a reboot", unit)
+		l.Add(condition.UnitDisabled.With(unit), "the unit %s is not enabled, so the agent would not start after a reboot", unit)
 	}
 	return append(l, CheckRestart(ctx, ask, unit)...)
 }

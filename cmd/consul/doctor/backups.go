@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"consul.internal/internal/shell"
+	"consul.internal/model/condition"
 )
 
 // backups checks a server's automatic backups. If the agent is running, its settings take precedence over the configuration files.
@@ -25,26 +25,24 @@ func (p *checker) backups(context.Context) {
 	}
 	age, _ := time.ParseDuration(text("age"))
 	saved := text("saved") == "true"
-	const look = "read the agent's log (journalctl -u consul); consul snapshot list shows the archives"
 	switch {
 	case interval == 0:
-		p.advise("backups", `set snapshots { interval = "1h" } and restart the agent; see docs/guides/backup.md`,
-			"automatic backups are off on this server")
+		p.found.Add(condition.BackupsOff, "automatic backups are off on this server")
 		return
 	case age > 2*interval && saved:
-		p.advise("backups", look, "the newest archive in %s is %s old, but one is due every %s", path, age, interval)
+		p.found.Add(condition.BackupsFail, "the newest archive in %s is %s old, but one is due every %s", path, age, interval)
 	case age > 2*interval:
-		p.advise("backups", look, "no archive has been saved in %s for %s", path, age)
+		p.found.Add(condition.BackupsFail, "no archive has been saved in %s for %s", path, age)
 	case saved:
-		p.ok("backups", "the newest archive in %s is %s old", path, age)
+		p.found.Pass("backups", "the newest archive in %s is %s old", path, age)
 	case text("problem") == "":
-		p.ok("backups", "an archive will be saved in %s every %s", path, interval)
+		p.found.Pass("backups", "an archive will be saved in %s every %s", path, interval)
 	}
 	if problem := text("problem"); problem != "" {
-		p.advise("backups", look, "%s", problem)
+		p.found.Add(condition.BackupsFail, "%s", problem)
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o022 != 0 {
-		p.advise("backups", "chmod 700 "+shell.Args(path),
+		p.found.Add(condition.DirectoryOpen.As(condition.Advice).Under("backups").With(path),
 			"other users can replace the archives in %s (mode %04o)", path, info.Mode().Perm())
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 	"consul.internal/model/configentry"
 )
 
@@ -21,7 +22,7 @@ func (p *checker) longChains(ctx context.Context) {
 	}
 	texts := configentry.Overreaches(p.entries(ctx, configentry.KindTrafficPolicy, configentry.KindServiceResolver))
 	for _, text := range texts[:min(len(texts), maxChains)] {
-		p.fault("routing", "shorten the chain: change the first service's entry so that it reaches the last service in fewer steps", "%s", text)
+		p.found.Add(condition.ChainTooLong, "%s", text)
 	}
 }
 

@@ -24,7 +24,7 @@ func TestLongChains(t *testing.T) {
 	}
 	p := &checker{client: client, hasLeader: true}
 	p.longChains(t.Context())
-	if len(p.found) != 1 || !strings.HasSuffix(p.found[0].Text, `through "s0", "s1", "s2", "s3", "s4"`) {
-		t.Errorf("longChains found %v, want one chain through s0 to s4", p.found)
+	if len(p.found) != 1 || !strings.HasSuffix(findings(p.found)[0].Text, `through "s0", "s1", "s2", "s3", "s4"`) {
+		t.Errorf("longChains found %v, want one chain through s0 to s4", findings(p.found))
 	}
 }

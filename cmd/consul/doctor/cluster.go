@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -72,15 +74,14 @@ func (p *checker) remoteClocks(ctx context.Context) {
 		compared++
 		if off.Abs() > maxClockDifference {
 			good = false
-			p.fault("clock", "synchronise the clocks of both machines: timedatectl set-ntp true",
-				"the clock of %s differs from this one by %s", m.Name, off.Round(time.Second))
+			p.found.Add(condition.ClockDrifts, "the clock of %s differs from this one by %s", m.Name, off.Round(time.Second))
 		}
 	}
 	switch {
 	case compared == 0:
-		p.ok("clock", "not compared: no other server accepts HTTP requests from this machine")
+		p.found.Pass("clock", "not compared: no other server accepts HTTP requests from this machine")
 	case good:
-		p.ok("clock", "agrees with %d of %d other servers (the others do not accept HTTP requests from this machine)",
+		p.found.Pass("clock", "agrees with %d of %d other servers (the others do not accept HTTP requests from this machine)",
 			compared, len(p.servers()))
 	}
 }
@@ -116,8 +117,7 @@ func (p *checker) roundTrips(ctx context.Context) {
 	}
 	entries, _, err := p.client.Coordinate().Nodes(new(api.QueryOptions).WithContext(ctx))
 	if err != nil {
-		p.fault("raft", "check whether there is a leader: consul operator raft list-peers",
-			"could not read the round-trip times between servers: %v", err)
+		p.found.Add(condition.RoundTripsUnknown, "could not read the round-trip times between servers: %v", err)
 		return
 	}
 	names := map[string]bool{}
@@ -143,13 +143,11 @@ func (p *checker) roundTrips(ctx context.Context) {
 	switch {
 	case worst > good:
 		need := min(int((worst+maxRoundTrip-1)/maxRoundTrip), maxMultiplier)
-		p.fault("raft", fmt.Sprintf(
-			"set performance { raft_multiplier = %d } on all servers and restart them one by one; "+
-				"it is better to place the servers of a datacenter closer together", need),
+		p.found.Add(condition.ServersFarApart.With(strconv.Itoa(need)),
 			"the round-trip time is %s between %s and %s, but raft_multiplier = %d allows only %s",
 			worst.Round(time.Millisecond), a, b, max(p.Raft.Multiplier, 1), good)
 	case worst > 0:
-		p.ok("raft", "the longest round-trip time between servers is %s", worst.Round(time.Microsecond))
+		p.found.Pass("raft", "the longest round-trip time between servers is %s", worst.Round(time.Microsecond))
 	}
 }
 
@@ -174,9 +172,9 @@ func (p *checker) datacenters(ctx context.Context) {
 		switch {
 		case len(p.found) > before:
 		case relayed || relayedBack:
-			p.ok("wan", "the connection with %s works in both directions, through a relay", dc)
+			p.found.Pass("wan", "the connection with %s works in both directions, through a relay", dc)
 		default:
-			p.ok("wan", "the connection with %s works in both directions (%d servers)", dc, len(remote[dc]))
+			p.found.Pass("wan", "the connection with %s works in both directions (%d servers)", dc, len(remote[dc]))
 		}
 	}
 }
@@ -213,8 +211,7 @@ func (p *checker) dialServer(ctx context.Context, m *api.AgentMember) (reached b
 	if at := m.Tags[gossip.TagReach]; at != "" {
 		err := p.dial(ctx, at)
 		if err != nil {
-			p.fault("wan", "forward that port to the server's RPC port (ports.server), or correct its advertise_addr_wan",
-				"%s cannot be reached at %s: %v", m.Name, at, err)
+			p.found.Add(condition.RemotePortNotForwarded, "%s cannot be reached at %s: %v", m.Name, at, err)
 		}
 		return err == nil
 	}
@@ -224,10 +221,13 @@ func (p *checker) dialServer(ctx context.Context, m *api.AgentMember) (reached b
 	}
 	for _, port := range ports {
 		at := net.JoinHostPort(m.Addr, port)
-		if err := p.dial(ctx, at); err != nil {
-			p.fault("wan", fmt.Sprintf(
-				"allow TCP (and UDP to port %d, for gossip) from %s to %s; "+
-					"if that address is private, set advertise_addr_wan there", m.Port, p.Addresses.AdvertiseWAN, at),
+		err := p.dial(ctx, at)
+		if errors.Is(err, syscall.ECONNREFUSED) { // the machine has replied, so the path is open
+			p.found.Add(condition.RemoteServerStopped.About(m.Name, m.Tags["dc"]), "%s refuses connections at %s", m.Name, at)
+			continue
+		}
+		if err != nil {
+			p.found.Add(condition.RemotePortBlocked.With(strconv.Itoa(int(m.Port)), p.Addresses.AdvertiseWAN.String(), at),
 				"%s cannot be reached at %s: %v", m.Name, at, err)
 			continue
 		}
@@ -272,9 +272,9 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 	})
 	switch {
 	case err != nil:
-		p.fault("wan", "check the servers there; consul members -wan shows their status", "%s does not answer: %v", dc, err)
+		p.found.Add(condition.DatacenterSilent.About(dc), "%s does not answer: %v", dc, err)
 	case relayed && !measured && unasked != nil:
-		p.advise("wan", "set a token that has operator:read",
+		p.found.Add(condition.RightMissing.Under("wan").With("operator:read"),
 			"%s answers through a relay, but the return path could not be checked: %v", dc, unasked)
 	}
 	if decided {
@@ -288,36 +288,31 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 		}
 	}
 	if measured {
-		p.fault("wan", advice+"; consul federation status -datacenter="+shell.Word(dc)+" shows other causes",
+		p.found.Add(condition.NoReturnPath.Detailed(advice+"; consul federation status -datacenter="+shell.Word(dc)+" shows other causes"),
 			"%s has no path to this datacenter", dc)
 		return false
 	}
-	p.fault("wan", advice, "the servers of %s do not reach this server: they have no round-trip time for it", dc)
+	p.found.Add(condition.NoReturnPath.Detailed(advice),
+		"the servers of %s do not reach this server: they have no round-trip time for it", dc)
 	return false
 }
 
 // protections checks whether ACLs and gossip encryption are enabled.
 func (p *checker) protections(context.Context) {
 	if p.ACL.Enabled {
-		p.ok("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
+		p.found.Pass("acl", "on, default_policy is %s", p.ACL.DefaultPolicy)
 		if p.ACL.DefaultAllow() {
-			p.advise("acl", `once all agents and programs have tokens, set acl { default_policy = "deny" }; see docs/guides/acl.md`,
-				"requests without a token have all rights")
+			p.found.Add(condition.ACLAllows, "requests without a token have all rights")
 		}
 	} else {
-		p.advise("acl", `set acl { enabled = true } on all agents, and run "consul acl bootstrap"; `+
-			"for a running cluster, follow docs/guides/acl.md",
-			"off: everybody who can connect to the agent can read and change everything")
+		p.found.Add(condition.ACLOff, "off: everybody who can connect to the agent can read and change everything")
 	}
 	ring := filepath.Join(p.Paths.DataDir, "serf", "local.keyring")
 	if _, err := os.Stat(ring); p.enrolled || p.Gossip.Key != "" || (p.Paths.DataDir != "" && err == nil) {
 		p.gossipVerification()
 		return
 	}
-	p.advise("gossip",
-		`create a key with "consul keygen", and set encrypt to that key on all agents; `+
-			"docs/guides/cluster-by-hand.md describes how to do it without an interruption",
-		"is not encrypted: everybody who can connect to its port can join")
+	p.found.Add(condition.GossipUnencrypted, "is not encrypted: everybody who can connect to its port can join")
 }
 
 // gossipVerification reports settings that allow unencrypted gossip even though a key is set. It
@@ -333,12 +328,10 @@ func (p *checker) gossipVerification() {
 			"this agent accepts messages from anybody without the key", p.Gossip.VerifyIncoming},
 	} {
 		if running, known := p.self["DebugConfig"][s.running].(bool); !s.on || (known && !running) {
-			p.fault("gossip", "once all agents have the key, remove "+s.key+
-				` and run consul reload, in the order of "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
-				"%s is false: %s", s.key, s.effect)
+			p.found.Add(condition.GossipUnverified.With(s.key), "%s is false: %s", s.key, s.effect)
 		}
 	}
 	if len(p.found) == before {
-		p.ok("gossip", "is encrypted")
+		p.found.Pass("gossip", "is encrypted")
 	}
 }

@@ -11,18 +11,8 @@ import (
 	"consul.internal/model/condition"
 )
 
-// show converts a component's conditions to findings.
-func (p *checker) show(all condition.List) {
-	for _, c := range all {
-		level := OK
-		if c.Severity.IsFault() {
-			level = Fault
-		} else if c.Severity == condition.Advice {
-			level = Advice
-		}
-		p.found = append(p.found, Finding{c.Topic, level, c.Text, c.Remedy})
-	}
-}
+// show adds a component's conditions.
+func (p *checker) show(all condition.List) { p.found = append(p.found, all...) }
 
 // components fetches the status of several components, each from its HTTP endpoint, and reports their conditions.
 func (p *checker) components(ctx context.Context) {
@@ -41,26 +31,35 @@ func (p *checker) components(ctx context.Context) {
 			refused = append(refused, c.What)
 		case command.HTTPStatus(err) == http.StatusNotFound: // the agent's release lacks the component
 		case err != nil && c.Source == situation.Agent:
-			p.fault("agent", "run consul doctor again, and read the agent's log", "could not check %s: %v", c.What, err)
+			p.found.Add(condition.AgentError, "could not check %s: %v", c.What, err)
 		case err == nil:
 			// p.upstreams checks this machine's upstreams. "consul status" reports the servers' upstreams.
 			p.show(slices.DeleteFunc(status.Conditions(), func(c condition.Condition) bool { return c.Topic == "upstreams" }))
 		}
 	}
 	if len(refused) > 0 {
-		p.advise("rights", "set a token that has operator:read; on an enrolled machine, run the command with sudo",
+		p.found.Add(condition.RightMissing.With("operator:read"),
 			"not checked, because the token lacks the rights: %s", strings.Join(refused, ", "))
 	}
 }
 
-// massFailure reports the worst cause of a failure of many services or nodes. Single failures are left to "consul status".
-func (p *checker) massFailure(ctx context.Context) {
+// situation takes from the agent's own report what concerns the servers, and the worst cause of a failure of many services or nodes.
+// Single failures are left to "consul status".
+func (p *checker) situation(ctx context.Context) {
 	var r situation.Report
-	if !p.hasLeader || p.get(ctx, situation.Path, &r) != nil {
+	if !p.answers || p.noServer || p.get(ctx, situation.Path, &r) != nil {
 		return
 	}
-	if i := slices.IndexFunc(r.Findings, func(f situation.Finding) bool { return f.Mass }); i >= 0 {
+	if r.Servers.Leader {
+		p.show(r.Servers.Conditions(p.enrolled, ""))
+	}
+	for _, shared := range []condition.Problem{condition.ServerDiskFails, condition.ServerMissing, condition.ServersWithoutData, condition.HubLost} {
+		if i := slices.IndexFunc(r.Findings, func(f situation.Finding) bool { return f.Code == shared.Code }); i >= 0 && !p.found.Has(shared) {
+			p.found.Add(shared.Detailed(r.Findings[i].Next), "%s", r.Findings[i].Text)
+		}
+	}
+	if i := slices.IndexFunc(r.Findings, func(f situation.Finding) bool { return f.Mass }); i >= 0 && p.hasLeader {
 		f := r.Findings[i]
-		p.fault(f.Topic, f.Next, "a mass failure affects %s: %s", f.Subject, f.Text)
+		p.found.Add(condition.Lookup(f.Code, condition.ManyChecksFail).Detailed(f.Next), "a mass failure affects %s: %s", f.Subject, f.Text)
 	}
 }

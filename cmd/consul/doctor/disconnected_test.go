@@ -23,8 +23,8 @@ func TestDisconnectedAgents(t *testing.T) {
 		}
 		p := &checker{client: client, hasLeader: true}
 		p.components(t.Context())
-		if len(p.found) != min(len(want), 1) || (want != "" && (p.found[0].Level != Fault || !strings.HasSuffix(p.found[0].Text, want))) {
-			t.Errorf("got %v, want %q", p.found, want)
+		if len(p.found) != min(len(want), 1) || (want != "" && (findings(p.found)[0].Level != Fault || !strings.HasSuffix(findings(p.found)[0].Text, want))) {
+			t.Errorf("got %v, want %q", findings(p.found), want)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,24 +30,6 @@ const (
 	runTimeout = 2 * time.Minute
 )
 
-// Level is the severity of a finding.
-type Level string
-
-// Levels, in order of increasing severity.
-const (
-	OK     Level = "ok"
-	Advice Level = "advice" // works, but could be safer or faster
-	Fault  Level = "fault"  // does not work, or will soon stop working
-)
-
-// Finding is the result of one check.
-type Finding struct {
-	Check  string // what was checked
-	Level  Level
-	Text   string // what the check found
-	Remedy string `json:",omitempty"` // what to do; empty for OK
-}
-
 func Commands() command.Set {
 	return command.Set{"doctor": func(a *command.App) *command.Command { return doctorCommand(a, systemMachine()) }}
 }
@@ -59,6 +40,8 @@ func doctorCommand(a *command.App, m machine) *command.Command {
 ports, addresses, clock, limits, addresses to join, data directory, backups,
 certificates, DNS forwarding, other datacenters, and round-trip times between servers.
 Each line starts with ok, advice or fault, with the remedy below. Nothing is changed.
+A cause hides its consequences. With -format=json all findings appear, each with a code
+from docs/reference/problems.md.
 
     $ consul doctor -config-dir=/etc/consul.d
 
@@ -110,7 +93,7 @@ type checker struct {
 	usual   map[string]map[string]any // the same from the agent that other commands find; nil if the user has named files
 	members []*api.AgentMember
 	wan     []*api.AgentMember // only if this agent is a server
-	found   []Finding
+	found   condition.List
 
 	overview *condition.Overview // federation status; nil if it could not be fetched
 
@@ -125,21 +108,9 @@ type checker struct {
 	trust trust.Status // the agent's enrolment status; only its Clock if the agent does not answer
 }
 
-func (p *checker) ok(check, format string, args ...any) {
-	p.found = append(p.found, Finding{check, OK, fmt.Sprintf(format, args...), ""})
-}
-
-func (p *checker) advise(check, cure, format string, args ...any) {
-	p.found = append(p.found, Finding{check, Advice, fmt.Sprintf(format, args...), cure})
-}
-
-func (p *checker) fault(check, cure, format string, args ...any) {
-	p.found = append(p.found, Finding{check, Fault, fmt.Sprintf(format, args...), cure})
-}
-
 // runChecks runs all checks. unnamed is true if the user gave neither -config-dir nor -config-file. runChecks fails only if it
 // cannot create the API client.
-func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input, unnamed bool) ([]Finding, error) {
+func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.Input, unnamed bool) (condition.List, error) {
 	p := &checker{machine: m, unnamed: unnamed}
 	if unnamed {
 		var err error
@@ -165,7 +136,7 @@ func runChecks(ctx context.Context, c *command.Command, m machine, in *configs.I
 		p.certificates, p.peerCertificates, p.localResolver, p.upstreams, p.sharedAddresses,
 		p.federation, p.remoteNames,
 		p.remoteClocks, p.roundTrips, p.datacenters, p.followed, p.replication, p.protections, p.tokens, p.identity, p.builtinProxy,
-		p.components, p.massFailure, p.kubernetes, p.waitingEntries, p.longChains, p.lastResorts, p.trials, p.zones,
+		p.components, p.situation, p.kubernetes, p.waitingEntries, p.longChains, p.lastResorts, p.trials, p.zones,
 		p.unansweredZones,
 	} {
 		if look(ctx); p.leaving {
@@ -186,11 +157,11 @@ func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
 	isAgent := agent != nil && agent.UID == p.euid
 	switch {
 	case p.euid != 0 && agent != nil && !isAgent:
-		p.fault("rights", "run: sudo consul doctor", "this machine was not checked, because only root and the user %s may read "+
+		p.found.Add(condition.NotRoot, "this machine was not checked, because only root and the user %s may read "+
 			"the agent's files", agent.Name)
 		return
 	case errors.Is(err, fs.ErrPermission) && !isAgent:
-		p.fault("rights", "run the command with sudo; if the agent runs as this user, make the file readable",
+		p.found.Add(condition.ConfigurationUnreadable,
 			"this machine was not checked, because this user may not read the configuration: %v", err)
 		return
 	case err == nil:
@@ -201,27 +172,25 @@ func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
 		return
 	}
 	for _, line := range configs.Problems(err) {
-		p.fault("configuration", "correct the file, because the agent cannot start with it; then run: consul validate", "%s", line)
+		p.found.Add(condition.ConfigurationInvalid, "%s", line)
 	}
 }
 
 func (p *checker) configuration(warnings []string, clean bool) {
 	for _, w := range warnings {
 		if text, network := strings.CutSuffix(w, configs.CheckedHere); network {
-			p.fault("addresses",
-				"set the key to one address of this machine (a template such as {{ GetPrivateIP }} finds one); "+
-					"if the right address is missing, add it to its interface", "%s", text)
+			p.found.Add(condition.AddressAmbiguous, "%s", text)
 			continue
 		}
 		clean = false
-		cure := "look up the key in docs/reference/configuration.md"
+		problem := condition.ConfigurationWarning
 		if strings.HasPrefix(w, configs.SkippedFile) {
-			cure = "if the agent should read the file, rename it; otherwise move it to another directory"
+			problem = condition.FileSkipped
 		}
-		p.advise("configuration", cure, "%s", w)
+		p.found.Add(problem, "%s", w)
 	}
 	if clean {
-		p.ok("configuration", "%s is valid", strings.Join(p.Paths.Config, ", "))
+		p.found.Pass("configuration", "%s is valid", strings.Join(p.Paths.Config, ", "))
 	}
 }
 
@@ -261,30 +230,27 @@ func (p *checker) agent(ctx context.Context) {
 	switch {
 	case name == p.Node.Name && dc == p.Node.Datacenter:
 	case p.ownsData(self):
-		p.advise("agent", "if flags such as -node set them, write node_name and datacenter into the files; "+
-			"otherwise the next restart changes them",
+		p.found.Add(condition.AgentNamedDifferently,
 			"the agent runs as %s in %s, but its files say %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
 		p.Node.Name, p.Node.Datacenter = name, dc
 	default:
-		p.fault("agent", "point -http-addr at this machine's agent, or -config-dir and -data-dir at the agent that answers; "+
-			"if the files have changed, restart the agent",
+		p.found.Add(condition.OtherAgent,
 			"the agent that answers is %s in %s, but the configuration is for %s in %s", name, dc, p.Node.Name, p.Node.Datacenter)
 		return
 	}
 	if status, _ := self["Member"]["Status"].(float64); status == memberLeaving || status == memberLeft {
 		p.leaving = true
-		p.fault("agent", "wait until it has stopped; to join again, start it",
-			"%s in %s is leaving the cluster, so the other checks are skipped", name, dc)
+		p.found.Add(condition.AgentLeaving, "%s in %s is leaving the cluster, so the other checks are skipped", name, dc)
 		return
 	}
 	p.self = self
-	p.ok("agent", "%s in %s runs", name, p.Node.Datacenter)
+	p.found.Pass("agent", "%s in %s runs", name, p.Node.Datacenter)
 	p.show(agentunit.CheckBoot(ctx, p.systemctl, configs.UnitOf(p.Paths.Config)))
 	if p.members, err = p.client.Agent().Members(false); err == nil && p.Server.Enabled {
 		p.wan, err = p.client.Agent().Members(true)
 	}
 	if err != nil {
-		p.fault("agent", "read its log (journalctl -u consul)", "could not read the agent's members: %v", err)
+		p.found.Add(condition.AgentError, "could not read the agent's members: %v", err)
 	}
 }
 
@@ -307,17 +273,13 @@ func (p *checker) unanswered(err error) {
 	switch status, _ := errors.AsType[api.StatusError](err); {
 	case strings.Contains(status.Body, "ACL system must be bootstrapped"):
 		p.answers = true
-		p.fault("agent", "wait for the first leader, which creates the token in acl.tokens.initial_management; "+
-			"if that key is not set, run: consul acl bootstrap",
-			"some checks are skipped, because the servers have no tokens yet")
+		p.found.Add(condition.ACLNotBootstrapped, "some checks are skipped, because the servers have no tokens yet")
 	case status.Code == http.StatusForbidden:
 		p.answers = true
-		p.fault("agent", "set a token that has agent:read and node:read (-token or CONSUL_HTTP_TOKEN); "+
-			"an agent without servers accepts only acl.tokens.agent_recovery",
-			"the agent refuses to describe itself, so some checks are skipped: %v", err)
+		p.found.Add(condition.AgentRefusesToken, "the agent refuses to describe itself, so some checks are skipped: %v", err)
 	default:
 		p.answers = status.Code == http.StatusInternalServerError // as when only a leader could check the token
-		p.fault("agent", "check -http-addr, and read the agent's log (journalctl -u consul)", "the agent does not answer: %v", err)
+		p.found.Add(condition.AgentSilent, "the agent does not answer: %v", err)
 	}
 }
 
@@ -325,28 +287,4 @@ func (p *checker) unanswered(err error) {
 func (p *checker) ownsData(self map[string]map[string]any) bool {
 	id, err := readLine(filepath.Join(p.Paths.DataDir, "node-id"))
 	return err == nil && self["Config"]["NodeID"] == id
-}
-
-// report prints the findings. The exit code is 1 if any finding is a fault.
-func report(c *command.Command, found []Finding, format string) error {
-	code := 0
-	count := map[Level]int{}
-	for _, f := range found {
-		count[f.Level]++
-	}
-	if count[Fault] > 0 {
-		code = 1
-	}
-	if format == "json" {
-		return cmp.Or(c.JSON(found, "    "), command.Exit(code))
-	}
-	for _, f := range found {
-		below := func(text string) command.Lines { return command.Lines(strings.ReplaceAll(text, "\n", "\n           ")) }
-		c.Say("%-6s  %s: %s", f.Level, f.Check, below(f.Text))
-		if f.Remedy != "" {
-			c.Say("        -> %s", below(c.AsTyped(f.Remedy)))
-		}
-	}
-	c.Say("%d ok, %d advice, %d faults", count[OK], count[Advice], count[Fault])
-	return command.Exit(code)
 }

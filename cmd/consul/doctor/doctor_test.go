@@ -50,6 +50,7 @@ func newWard(t *testing.T) *ward {
 	root := t.TempDir()
 	var slept time.Duration
 	w.m = machine{
+		access: func(string, uint32) error { return nil },
 		host: configs.Host{
 			Hostname:   func() (string, error) { return "n1", nil },
 			Interfaces: func() ([]configs.Interface, error) { return interfaces, nil },

@@ -17,8 +17,8 @@ func TestDrains(t *testing.T) {
 	}
 	p := &checker{client: client, hasLeader: true}
 	p.components(t.Context())
-	if len(p.found) != 1 || !strings.Contains(p.found[0].Text, "zone b out of the answers until 2001") ||
-		!strings.HasSuffix(p.found[0].Remedy, "consul drain cancel ab") {
-		t.Errorf("components found %v, want one finding on the drain of zone b with the command that cancels it", p.found)
+	if len(p.found) != 1 || !strings.Contains(findings(p.found)[0].Text, "zone b out of the answers until 2001") ||
+		!strings.HasSuffix(findings(p.found)[0].Remedy, "consul drain cancel ab") {
+		t.Errorf("components found %v, want one finding on the drain of zone b with the command that cancels it", findings(p.found))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/agent/identity"
+	"consul.internal/model/condition"
 	"consul.internal/model/trust"
 )
 
@@ -61,7 +62,7 @@ func (p *checker) readIdentity(dir string) {
 		settings, err = p.WithIdentity(id)
 	}
 	if err != nil {
-		p.fault("enrolment", `see "Enrol a machine again" in docs/guides/enrolment.md`, "%v", err)
+		p.found.Add(condition.IdentityDamaged, "%v", err)
 		return
 	}
 	p.Settings, p.trust.Clock = settings, id.Clock()
@@ -71,7 +72,7 @@ func (p *checker) readIdentity(dir string) {
 func (p *checker) peerCertificates(context.Context) {
 	peers, _ := p.self["Stats"]["expiring_peers"].(map[string]any)
 	for _, addr := range slices.Sorted(maps.Keys(peers)) {
-		p.advise("certificates", "replace that agent's certificate unless you have done so since it connected, or enrol it (docs/guides/enrolment.md)",
+		p.found.Add(condition.PeerCertificateExpires,
 			"the agent at %s has connected with a certificate that expires on %v", addr, peers[addr])
 	}
 }

@@ -32,7 +32,7 @@ func TestRevokedServersNeedNoRepair(t *testing.T) {
 	p.enrolmentStatus(t.Context())
 	p.found = nil
 	p.membership(t.Context())
-	if got := fmt.Sprint(p.found); len(p.found) != 2 || !strings.Contains(got, "member gone at") || !strings.Contains(got, "member down.ams at") {
+	if got := fmt.Sprint(findings(p.found)); len(p.found) != 2 || !strings.Contains(got, "member gone at") || !strings.Contains(got, "member down.ams at") {
 		t.Errorf("got %s, want findings about gone of fra and down of ams only", got)
 	}
 }
@@ -43,8 +43,8 @@ func TestTwinsAreNamed(t *testing.T) {
 	})
 	p.hasLeader = true
 	p.components(t.Context())
-	if len(p.found) != 1 || p.found[0].Level != Fault || !strings.Contains(fmt.Sprint(p.found), "web-1, at 10.0.0.1:8301 and at 10.0.0.2:8301") {
-		t.Errorf("got %v, want a fault with the node and both addresses", p.found)
+	if len(p.found) != 1 || findings(p.found)[0].Level != Fault || !strings.Contains(fmt.Sprint(findings(p.found)), "web-1, at 10.0.0.1:8301 and at 10.0.0.2:8301") {
+		t.Errorf("got %v, want a fault with the node and both addresses", findings(p.found))
 	}
 }
 
@@ -54,7 +54,7 @@ func TestAgentWithoutServersIsToldToJoin(t *testing.T) {
 	p.answers, p.machine = true, systemMachine()
 	p.now, p.sleep = func() time.Time { return now }, func(d time.Duration) { now = now.Add(d) }
 	p.leader(t.Context())
-	if !strings.Contains(fmt.Sprint(p.found), "sudo consul join ADDRESS") {
-		t.Errorf("got %v, want the command that gives the agent an address", p.found)
+	if !strings.Contains(fmt.Sprint(findings(p.found)), "sudo consul join ADDRESS") {
+		t.Errorf("got %v, want the command that gives the agent an address", findings(p.found))
 	}
 }

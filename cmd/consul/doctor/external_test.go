@@ -28,11 +28,11 @@ func TestExternalChecks(t *testing.T) {
 		p := &checker{client: client, hasLeader: true}
 		p.components(t.Context())
 		if len(p.found) != len(want) {
-			t.Fatalf("status %s: components found %v, want %d findings", status, p.found, len(want))
+			t.Fatalf("status %s: components found %v, want %d findings", status, findings(p.found), len(want))
 		}
 		for i, text := range want {
-			if !strings.Contains(fmt.Sprint(p.found[i]), text) {
-				t.Errorf("got %v, want %q", p.found[i], text)
+			if !strings.Contains(fmt.Sprint(findings(p.found)[i]), text) {
+				t.Errorf("got %v, want %q", findings(p.found)[i], text)
 			}
 		}
 	}

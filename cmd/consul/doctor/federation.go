@@ -20,7 +20,8 @@ func (p *checker) federation(ctx context.Context) {
 	if err != nil {
 		federated := slices.ContainsFunc(p.wan, func(m *api.AgentMember) bool { return m.Tags["dc"] != p.Node.Datacenter })
 		if federated && command.HTTPStatus(err) != http.StatusNotFound { // release 0.2.0 lacks the endpoint
-			p.advise("wan", "set a token that has operator:read", "could not ask a server about the other datacenters: %v", err)
+			p.found.Add(condition.RightMissing.Under("wan").With("operator:read"),
+				"could not ask a server about the other datacenters: %v", err)
 		}
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"consul.internal/federation/bridge"
 	"consul.internal/gossip/cloudjoin"
 	"consul.internal/internal/client/consulhttp"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -25,7 +26,7 @@ func (p *checker) followed(ctx context.Context) {
 		}
 		transport, err := cfg.Transport(nil)
 		if err != nil {
-			p.fault("federation", "correct ca_file, cert_file and key_file in its federation block", "%s: %v", cfg.Datacenter, err)
+			p.found.Add(condition.FollowedCertificate, "%s: %v", cfg.Datacenter, err)
 			continue
 		}
 		for _, url := range cfg.Addresses {
@@ -38,16 +39,17 @@ func (p *checker) followed(ctx context.Context) {
 	}
 	var all []rpc.FollowedDatacenter
 	if err := p.get(ctx, "/v1/operator/federation", &all); err != nil {
-		p.advise("federation", "set a token that has operator:read", "could not ask the leader about the followed datacenters: %v", err)
+		p.found.Add(condition.RightMissing.Under("federation").With("operator:read"),
+			"could not ask the leader about the followed datacenters: %v", err)
 		return
 	}
 	for _, cfg := range p.Federation.Followed {
 		i := slices.IndexFunc(all, func(f rpc.FollowedDatacenter) bool { return f.Datacenter == cfg.Datacenter })
 		if i < 0 || all[i].Publish != cfg.Publish {
-			p.fault("federation", `give all servers the same federation block, and run "consul reload" on each`,
+			p.found.Add(condition.FollowedBlockDiffers,
 				"%s: the leader lacks this federation block, or has a different value for publish", cfg.Datacenter)
 		} else if len(all[i].Problems) > 0 {
-			p.fault("federation", "to list all problems, run: consul federation status", "%s: %s", cfg.Datacenter, all[i].Problems[0])
+			p.found.Add(condition.FollowedProblem, "%s: %s", cfg.Datacenter, all[i].Problems[0])
 		}
 	}
 }
@@ -64,26 +66,23 @@ func (p *checker) followedAgent(ctx context.Context, agent *consulhttp.Client) {
 	}
 	switch {
 	case err != nil:
-		p.fault("federation", "check the address, certificates and token in its federation block, and the remote agent's client_addr",
-			"%s: %s", where, bridge.Explain(err))
+		p.found.Add(condition.FollowedUnreachable, "%s: %s", where, bridge.Explain(err))
 		return
 	case len(services) == 0 || meta.Filtered:
-		p.fault("federation", "set a token from that cluster that can read all nodes and services",
-			"%s: ACLs hide services from the token", where)
+		p.found.Add(condition.FollowedTokenNarrow, "%s: ACLs hide services from the token", where)
 	default:
-		p.ok("federation", "%s answers with %d services", where, len(services))
+		p.found.Pass("federation", "%s answers with %d services", where, len(services))
 	}
 	if agent.Token == "" {
 		return
 	}
 	if strings.HasPrefix(agent.URL, "http://") && !strings.HasPrefix(agent.URL, "http://127.") {
-		p.advise("federation", "use its HTTPS port, with ca_file", "%s: the token crosses the network unencrypted", where)
+		p.found.Add(condition.FollowedUnencrypted, "%s: the token crosses the network unencrypted", where)
 	}
 	var token struct{ ExpirationTime time.Time }
 	if _, err := agent.Do(ctx, http.MethodGet, "/v1/acl/token/self", nil, &token); err == nil &&
 		!token.ExpirationTime.IsZero() && token.ExpirationTime.Sub(p.now()) < tokenNotice {
-		p.advise("federation", "set a token that does not expire, and run: consul reload",
-			"%s: the token expires at %s", where, token.ExpirationTime.Format(time.RFC3339))
+		p.found.Add(condition.FollowedTokenExpires, "%s: the token expires at %s", where, token.ExpirationTime.Format(time.RFC3339))
 	}
 }
 
@@ -91,7 +90,7 @@ func (p *checker) followedAgent(ctx context.Context, agent *consulhttp.Client) {
 func (p *checker) providerHosts(ctx context.Context, key, item string) string {
 	hosts, err := cloudjoin.Addrs(ctx, item)
 	if err != nil {
-		p.fault("joining", "try the string as the agent's user: echo 'provider=...' | "+cloudjoin.Program+" -v", "%s: %v", key, err)
+		p.found.Add(condition.JoinProviderFails, "%s: %v", key, err)
 	}
 	return strings.Join(hosts, " ")
 }

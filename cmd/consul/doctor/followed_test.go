@@ -32,8 +32,8 @@ func TestFollowed(t *testing.T) {
 		p := &checker{Settings: &configs.Settings{}, machine: machine{now: time.Now}}
 		p.Federation.Followed = []bridge.Config{{Datacenter: "dc1", Source: bridge.Source{Addresses: []string{old.URL}, Token: token}}}
 		p.followed(t.Context())
-		if last := p.found[len(p.found)-1]; !strings.Contains(last.Text, want) || (last.Level == OK) != (token == "good") {
-			t.Errorf("token %q: %v", token, p.found)
+		if last := findings(p.found)[len(p.found)-1]; !strings.Contains(last.Text, want) || (last.Level == OK) != (token == "good") {
+			t.Errorf("token %q: %v", token, findings(p.found))
 		}
 	}
 }

@@ -27,10 +27,10 @@ func TestFullCopies(t *testing.T) {
 		{"only those names of dc3 ", "raise full_copy.memory_mb"},
 	}
 	if len(p.found) != len(want) {
-		t.Fatalf("doctor found %v, want %d findings", p.found, len(want))
+		t.Fatalf("doctor found %v, want %d findings", findings(p.found), len(want))
 	}
 	for i, w := range want {
-		if f := p.found[i]; !strings.Contains(f.Text, w.text) || !strings.HasPrefix(f.Remedy, w.remedy) {
+		if f := findings(p.found)[i]; !strings.Contains(f.Text, w.text) || !strings.HasPrefix(f.Remedy, w.remedy) {
 			t.Errorf("got %v, want %v", f, w)
 		}
 	}

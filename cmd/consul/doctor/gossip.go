@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 )
 
 // maxBlocked is the maximum number of members listed in a finding about blocked gossip.
@@ -48,10 +50,8 @@ func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	}
 	// A lost local address or a server's old disk would be the cause, and is reported elsewhere.
 	if len(blocked) > 0 && len(p.lostAddresses()) == 0 && p.trust.OlderServer == "" {
-		cure := fmt.Sprintf(
-			`allow TCP and UDP to the gossip port (here %d) between all agents; see "When gossip is blocked" in docs/reference/cluster.md`,
-			p.Ports.SerfLAN)
-		p.fault("gossip", cure, "this agent cannot reach these members, although the leader sees them as alive: %s", strings.Join(names, ", "))
+		p.found.Add(condition.GossipBlocked.With(strconv.Itoa(p.Ports.SerfLAN)),
+			"this agent cannot reach these members, although the leader sees them as alive: %s", strings.Join(names, ", "))
 	}
 	return blocked
 }

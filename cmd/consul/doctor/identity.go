@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/model/ca"
+	"consul.internal/model/condition"
 )
 
 // rootWarning is how far in advance to warn that a root will expire. It leaves time to plan a rotation.
@@ -27,7 +28,7 @@ func (p *checker) identity(ctx context.Context) {
 	case err == nil:
 		p.judgeIdentity(status, time.Now())
 	case refusal.Code != http.StatusNotFound && !p.noServer: // 404 means that the agent predates this endpoint
-		p.advise("mesh", "set a token that has operator:read", "certificates were not checked: %v", err)
+		p.found.Add(condition.RightMissing.Under("mesh").With("operator:read"), "certificates were not checked: %v", err)
 	}
 }
 
@@ -37,10 +38,10 @@ func (p *checker) judgeIdentity(status ca.Status, now time.Time) {
 	used := first >= 0 || len(status.Leaves) > 0
 	for i, s := range status.Servers {
 		if s.CannotSign != "" && used {
-			p.fault("mesh", `see "Errors of the CA" in docs/guides/mesh.md`, "server %s cannot sign certificates: %s", s.Server, s.CannotSign)
+			p.found.Add(condition.MeshAuthorityFails, "server %s cannot sign certificates: %s", s.Server, s.CannotSign)
 		}
 		if s.Upkeep != "" {
-			p.advise("mesh", `see "Errors of the CA" in docs/guides/mesh.md`,
+			p.found.Add(condition.MeshAuthorityFails.As(condition.Advice),
 				"server %s cannot keep the certificate authority up to date: %s", s.Server, s.Upkeep)
 		}
 		if i != first {
@@ -50,15 +51,14 @@ func (p *checker) judgeIdentity(status ca.Status, now time.Time) {
 			p.judgeLifetime(l, now)
 		}
 		if len(s.Behind) > 0 {
-			p.advise("mesh", "reconnect them; if a datacenter is gone for good, run: consul federation forget NAME",
-				"earlier roots stay trusted for these datacenters: %s", strings.Join(s.Behind, ", "))
+			p.found.Add(condition.MeshRootsKept, "earlier roots stay trusted for these datacenters: %s", strings.Join(s.Behind, ", "))
 		}
 	}
 	for _, l := range status.Leaves {
 		p.judgeLifetime(l, now)
 	}
 	if first >= 0 && len(p.found) == before {
-		p.ok("mesh", "all servers can sign, this agent's certificates are renewed, and the root is valid until %s",
+		p.found.Pass("mesh", "all servers can sign, this agent's certificates are renewed, and the root is valid until %s",
 			ca.Stamp(status.Servers[first].Certificates[0].NotAfter))
 	}
 }
@@ -66,21 +66,24 @@ func (p *checker) judgeIdentity(status ca.Status, now time.Time) {
 // judgeLifetime reports a certificate that should have been replaced by now.
 func (p *checker) judgeLifetime(l ca.Lifetime, now time.Time) {
 	left, late := l.NotAfter.Sub(now), l.NotAfter.Sub(l.NotBefore)/3
-	cure, cause := `see "Errors of the CA" in docs/guides/mesh.md`, ""
+	problem, cause := condition.MeshCertificateExpires, ""
 	if l.Kind == ca.KindRoot {
-		cure, late = `see "Rotate the root" in docs/guides/mesh.md`, min(late, rootWarning)
+		problem, late = condition.MeshRootExpires, min(late, rootWarning)
 	}
 	if l.Error != "" {
 		cause = "; the last request failed: " + l.Error
 	}
 	switch {
 	case l.NotAfter.IsZero():
-		p.fault("mesh", cure, "%s %q has no certificate%s", l.Kind, l.Name, cause)
+		p.found.Add(problem, "%s %q has no certificate%s", l.Kind, l.Name, cause)
 	case left <= 0:
-		p.fault("mesh", cure, "the %s certificate of %q expired at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+		p.found.Add(problem,
+			"the %s certificate of %q expired at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
 	case left < late/3:
-		p.fault("mesh", cure, "the %s certificate of %q expires at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+		p.found.Add(problem,
+			"the %s certificate of %q expires at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
 	case left < late || cause != "":
-		p.advise("mesh", cure, "the %s certificate of %q expires at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
+		p.found.Add(problem.As(condition.Advice),
+			"the %s certificate of %q expires at %s%s", l.Kind, l.Name, ca.Stamp(l.NotAfter), cause)
 	}
 }

@@ -29,8 +29,8 @@ func TestJudgeIdentity(t *testing.T) {
 	} {
 		var p checker
 		p.judgeIdentity(status, now)
-		if len(p.found) > 1 || !strings.Contains(fmt.Sprint(p.found), want) {
-			t.Errorf("found %v, want %q", p.found, want)
+		if len(p.found) > 1 || !strings.Contains(fmt.Sprint(findings(p.found)), want) {
+			t.Errorf("found %v, want %q", findings(p.found), want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/condition"
 )
 
 // kubernetes checks that consul-kubernetes is keeping each Kubernetes cluster in the catalog up to date.
@@ -25,19 +26,19 @@ func (p *checker) kubernetes(ctx context.Context) {
 		switch stale := n.Meta[catalog.MetaStale]; {
 		case n.Meta[catalog.MetaKubernetes] == "":
 		case n.Meta[catalog.MetaHeartbeat] == "":
-			p.advise("kubernetes", "upgrade all servers, and the agent that consul-kubernetes uses",
+			p.found.Add(condition.KubernetesNoHeartbeats,
 				"cluster %s sends no heartbeats, so nothing notices if consul-kubernetes dies", n.Node)
 		case stale == "":
-			p.ok("kubernetes", "cluster %s is up to date", n.Node)
+			p.found.Pass("kubernetes", "cluster %s is up to date", n.Node)
 		case stale == catalog.StaleOutdated:
-			p.fault("kubernetes", "check the cluster's API server, and the log of consul-kubernetes",
+			p.found.Add(condition.KubernetesOutdated,
 				"the instances of cluster %s are stale: consul-kubernetes runs, but cannot keep them up to date", n.Node)
 		default:
 			state := "stale"
 			if checks, _, _ := p.client.Health().Node(n.Node, matching("CheckID == %q", catalog.HeartbeatCheck)); len(checks) > 0 {
 				state = "critical"
 			}
-			p.fault("kubernetes", "start consul-kubernetes, or deregister the node if the cluster is gone; see docs/guides/kubernetes.md",
+			p.found.Add(condition.KubernetesSilent,
 				"the instances of cluster %s are %s: consul-kubernetes sends no heartbeats", n.Node, state)
 		}
 	}

@@ -26,9 +26,9 @@ func TestKubernetes(t *testing.T) {
 	p.kubernetes(t.Context())
 	want := []string{"a is up to date", "b sends no heartbeats", "c are stale: consul-kubernetes runs", "d are stale", "e are critical"}
 	if len(p.found) != len(want) {
-		t.Fatalf("kubernetes found %v, want %q", p.found, want)
+		t.Fatalf("kubernetes found %v, want %q", findings(p.found), want)
 	}
-	for i, f := range p.found {
+	for i, f := range findings(p.found) {
 		if !strings.Contains(f.Text, "cluster "+want[i]) || (f.Remedy == "") != (i == 0) {
 			t.Errorf("got %v, want %q", f, want[i])
 		}

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/model/configentry"
 )
 
@@ -41,7 +42,7 @@ func (p *checker) lastResorts(ctx context.Context) {
 		return
 	}
 	slices.Sort(services)
-	p.advise("routing", "remove DeregisterCriticalServiceAfter from those checks, or make it long enough to correct a faulty check",
+	p.found.Add(condition.LastResortDeregisters,
 		`LastResort = "critical" keeps the failing instances of %s in the answers only until DeregisterCriticalServiceAfter `+
 			"deregisters them; their programs must then register them again", summary.Few(slices.Compact(services)).Phrase(3))
 }

@@ -33,7 +33,7 @@ func TestLastResortMeetsDeregistration(t *testing.T) {
 		}
 		p := &checker{client: client, hasLeader: true}
 		p.lastResorts(t.Context())
-		if got := fmt.Sprint(p.found); (len(p.found) == 0) != (want == "") || !strings.Contains(got, want) {
+		if got := fmt.Sprint(findings(p.found)); (len(p.found) == 0) != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("with the policies %s, doctor finds %s, want %q", policies, got, want)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/httpapi/situation"
-	"consul.internal/internal/shell"
+	"consul.internal/model/condition"
 )
 
 // electionTime is how long to wait for a leader before reporting a fault.
@@ -45,52 +45,49 @@ func (p *checker) leader(ctx context.Context) {
 		return leader != ""
 	})
 	if p.hasLeader {
-		p.ok("leader", "%s", leader)
+		p.found.Pass("leader", "%s", leader)
 		return
 	}
-	text, cure := "none",
-		`start the missing servers; if most are lost for good, see "Most servers are lost" in docs/guides/recovery.md. `+
-			"Do not delete any data directory"
+	text, problem := "none", condition.NoLeader
 	if err != nil {
 		p.noServer = true
-		text = fmt.Sprintf("none; this agent reaches no server: %v", err)
-		cure = `start the servers (docs/guides/recovery.md); if they run, see "joining" below, and allow TCP to their ports.server`
-		if p.enrolled || p.self == nil { // without servers, an agent does not say whether it is enrolled
-			cure += "; " + situation.JoinAgain
-		}
-	} else if peers, err := p.client.Status().PeersWithQueryOptions(q); err == nil && len(peers) == 0 {
-		text = "none; the cluster has not formed yet"
-		if p.Server.BootstrapExpect > 0 && p.members != nil {
-			text += fmt.Sprintf(": %d of %d servers have joined", len(p.servers())+1, p.Server.BootstrapExpect)
-		}
-		cure = `start as many servers as bootstrap_expect says, and list them in retry_join on each; ` +
-			`see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`
-	} else if err == nil {
+		text, problem = fmt.Sprintf("none; this agent reaches no server: %v", err), condition.NoServer
+	} else if peers, err := p.client.Status().PeersWithQueryOptions(q); err == nil {
 		silent := slices.DeleteFunc(slices.Clone(peers), func(addr string) bool { return p.dial(ctx, addr) == nil })
-		text = fmt.Sprintf("none; %d of %d servers can be reached", len(peers)-len(silent), len(peers))
-		if len(silent) > 0 {
-			text += ", not " + strings.Join(silent, ", ")
-		}
-		if 2*len(silent) < len(peers) {
-			cure = `that is a majority, so read the servers' logs for refused connections (certificates, firewalls); see "Find the cause" in docs/guides/recovery.md`
-		}
+		text, problem = "none; "+p.describePeers(peers, silent), situation.WithoutLeader(len(peers), silent)
 	}
-	if p.trust.Awaited != nil {
-		cure = `see "bootstrap" below`
+	p.found = slices.Insert(p.found, 0, condition.Condition{Problem: problem.Under("leader"), Text: text})
+}
+
+func (p *checker) describePeers(peers, silent []string) string {
+	switch {
+	case len(peers) == 0 && p.Server.BootstrapExpect > 0 && p.members != nil:
+		return fmt.Sprintf("the cluster has not formed yet: %d of %d servers have joined", len(p.servers())+1, p.Server.BootstrapExpect)
+	case len(peers) == 0:
+		return "the cluster has not formed yet"
+	case len(silent) == 0:
+		return fmt.Sprintf("%d of %[1]d servers can be reached", len(peers))
 	}
-	if p.trust.OlderServer != "" {
-		cure = `a server's disk seems to have been put back; see "enrolment" below`
+	return fmt.Sprintf("%d of %d servers can be reached, not %s", len(peers)-len(silent), len(peers), strings.Join(silent, ", "))
+}
+
+// failedMember returns the problem of a member that gossip reports as failed.
+func (p *checker) failedMember(m *api.AgentMember) condition.Problem {
+	node, remote, subject := m.Name, m.Tags["dc"], m.Name
+	if slices.Contains(p.wan, m) {
+		node = strings.TrimSuffix(m.Name, "."+remote)
 	}
-	if p.hasWrongClock() {
-		cure = `a wrong clock makes TLS fail, so correct the clock first; see "clock" below`
+	if remote == p.Node.Datacenter {
+		remote, subject = "", node
 	}
-	if r, err := p.room(p.Paths.DataDir); p.Server.Enabled && err == nil && (r.bytes < minSpace || r.files < minInodes) {
-		cure = `this server's disk is full, so free some space first; see "data" below`
+	problem := condition.MemberFailed.With(m.Name)
+	if p.enrolled {
+		problem = condition.MachineAbsent.With(remote, node).Under("agent")
 	}
-	if len(p.lostAddresses()) > 0 {
-		cure = `this machine has lost an advertised address, so fix that first; see "addresses" below`
+	if !p.hasLeader { // the member may be needed to regain a quorum
+		problem.OnlyIf, problem.Final = "", condition.Remedy{}
 	}
-	p.found = slices.Insert(p.found, 0, Finding{"leader", Fault, text, cure})
+	return problem.About(subject)
 }
 
 // membership reports failed members, and servers that are split across several raft clusters.
@@ -100,16 +97,10 @@ func (p *checker) membership(ctx context.Context) {
 		if m.Status != memberFailed || blocked[m] {
 			continue
 		}
-		cure := "check that machine"
-		if p.hasLeader { // without a leader, the member may be needed to regain a quorum
-			cure += "; if it will not return: consul force-leave " + shell.Args(m.Name)
-		}
-		p.advise("agent", cure, "member %s at %s has failed", m.Name, m.Addr)
+		p.found.Add(p.failedMember(m), "member %s at %s has failed", m.Name, m.Addr)
 	}
 	if all := command.Clusters(p.members); len(all) > 1 {
-		p.fault("cluster",
-			`choose the cluster to keep; save a snapshot of each other cluster, and restart its servers with an empty data directory; `+
-				`see "Two clusters in one pool" in docs/guides/cluster.md`,
+		p.found.Add(condition.TwoClusters.Under("cluster"),
 			"the servers form %d separate clusters, each with its own data: %s", len(all), strings.Join(all, " and "))
 	}
 }
@@ -144,18 +135,13 @@ func (p *checker) isolation(ctx context.Context, targets []netip.AddrPort) bool 
 	open := p.reachableOf(ctx, targets)
 	switch {
 	case len(open) > 0 && p.enrolled:
-		p.fault("joining", `the agent probably lacks the gossip key, which it fetches over the server port: `+
-			`check that it can reach that port, and that "consul machines" on a server lists this machine`,
+		p.found.Add(condition.GossipKeyMissing,
 			"this agent has not joined any other agent, although the gossip port is open at %s", open[0])
 	case len(open) > 0:
-		p.fault("joining",
-			`the agent probably has a different gossip key; its log shows the reason. Run "consul keyring -list" on a member, `+
-				`set encrypt to that key, and restart the agent; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
+		p.found.Add(condition.GossipKeyDiffers,
 			"this agent has not joined any other agent, although the gossip port is open at %s", open[0])
 	case !p.hasLeader:
-		p.fault("joining",
-			`start the agents there, allow TCP and UDP to that port, or correct retry_join; see "Forming" in docs/guides/cluster-by-hand.md`,
-			"this agent is alone, and no retry_join address can be reached: %v", targets)
+		p.found.Add(condition.JoinUnreachable, "this agent is alone, and no retry_join address can be reached: %v", targets)
 	default: // the first server of a cluster that will grow
 		return false
 	}

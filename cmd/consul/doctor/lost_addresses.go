@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"consul.internal/agent/advertised"
+	"consul.internal/model/condition"
 )
 
 // lostAddresses returns the running agent's advertised addresses that are no longer on any interface. It maps each address to its
@@ -22,7 +23,7 @@ func (p *checker) reportLostAddresses() bool {
 		cure = "bring the address back, or restart this server with a new one"
 	}
 	for _, address := range slices.Sorted(maps.Keys(lost)) {
-		p.fault("addresses", cure, "the agent advertises %s, which is no longer on the interface %v; %s",
+		p.found.Add(condition.AddressLost.Detailed(cure), "the agent advertises %s, which is no longer on the interface %v; %s",
 			address, lost[address], advertised.Effect)
 	}
 	return len(lost) > 0

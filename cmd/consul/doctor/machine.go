@@ -19,6 +19,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/cmd/consul/agentunit"
+	machineresolver "consul.internal/cmd/consul/resolver"
 	"consul.internal/configs"
 )
 
@@ -43,6 +44,8 @@ type machine struct {
 	systemctl agentunit.Ask
 	userOf    func(ctx context.Context, unit string) *agentunit.User
 	euid      int
+	refusal   func(context.Context) error // why "consul resolver on" would refuse
+	access    func(path string, mode uint32) error
 }
 
 // room is a file system's free space, in bytes and inodes.
@@ -55,7 +58,7 @@ func systemMachine() machine {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 		},
 		synced: synced, files: openFiles, room: roomAt, root: "/", now: time.Now, sleep: time.Sleep, systemctl: agentunit.Systemctl,
-		userOf: agentunit.OfUnit, euid: os.Geteuid(),
+		userOf: agentunit.OfUnit, euid: os.Geteuid(), refusal: machineresolver.ThisMachine(nil).Refusal, access: unix.Access,
 	}
 }
 

@@ -24,8 +24,8 @@ func TestMassFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := &checker{client: client, hasLeader: true}
-		if p.massFailure(t.Context()); fmt.Sprint(p.found) != want {
-			t.Errorf("got %v, want %s", p.found, want)
+		if p.situation(t.Context()); fmt.Sprint(findings(p.found)) != want {
+			t.Errorf("got %v, want %s", findings(p.found), want)
 		}
 	}
 }

@@ -58,37 +58,32 @@ func (p *checker) ports(ctx context.Context) {
 		err := p.listen(d.network, d.at.String())
 		switch {
 		case err == nil && p.self != nil && !p.awaitsRestart(ctx):
-			p.fault("ports", "restart the agent if the configuration has changed; otherwise read its log",
-				"the agent runs, but nothing listens at %s (%s)", where, d.name)
+			p.found.Add(condition.PortClosed, "the agent runs, but nothing listens at %s (%s)", where, d.name)
 		case err == nil:
 			free++
 		case errors.Is(err, syscall.EADDRINUSE) && p.answers:
 			held++
 		case errors.Is(err, syscall.EADDRINUSE) && p.DNS.MachinePort.Extra && d.at == p.DNS.MachinePort.Addr:
-			p.fault("ports", condition.MachinePortRemedy, "%s (%s) is used by another program", where, d.name)
+			p.found.Add(condition.ResolverPortTaken.Under("ports"), "%s (%s) is used by another program", where, d.name)
 		case errors.Is(err, syscall.EADDRINUSE):
-			p.fault("ports", "find the program with: ss -lnp 'sport = :"+strconv.Itoa(int(d.at.Port()))+
-				"' and stop it, or give the agent another port with "+d.key,
+			p.found.Add(condition.PortTaken.With(strconv.Itoa(int(d.at.Port())), d.key),
 				"%s (%s) is used by another program", where, d.name)
 		case errors.Is(err, syscall.EACCES):
-			p.fault("ports", "run the agent with the packaged unit, "+
-				"which may use ports below 1024 (AmbientCapabilities=CAP_NET_BIND_SERVICE), or choose a higher one with "+d.key,
-				"this user has no permission to listen at %s (%s)", where, d.name)
+			p.found.Add(condition.PortPrivileged.With(d.key), "this user has no permission to listen at %s (%s)", where, d.name)
 		case errors.Is(err, syscall.EADDRNOTAVAIL): // already reported by p.addresses
 		default:
-			p.fault("ports", "choose another address or port with "+d.key, "cannot listen at %s (%s): %v", where, d.name, err)
+			p.found.Add(condition.PortUnusable.With(d.key), "cannot listen at %s (%s): %v", where, d.name, err)
 		}
 	}
 	if free > 0 {
-		p.ok("ports", "%d are free", free)
+		p.found.Pass("ports", "%d of the agent's ports are free", free)
 	}
 	if held > 0 && p.self == nil {
-		p.advise("ports", `fix the fault under "agent" above, and run consul doctor again`,
-			"%d are in use, probably by the consul agent that answers", held)
+		p.found.Add(condition.PortsUnchecked, "%d are in use, probably by the consul agent that answers", held)
 	} else if held > 0 && free > 0 {
-		p.ok("ports", "the agent listens at the other %d", held)
+		p.found.Pass("ports", "the agent listens on its other %d ports", held)
 	} else if held > 0 {
-		p.ok("ports", "the agent listens at all %d", held)
+		p.found.Pass("ports", "the agent listens on all %d of its TCP and UDP ports", held)
 	}
 }
 
@@ -105,7 +100,7 @@ func (p *checker) addresses(context.Context) {
 	missing := func(key string, a netip.Addr) {
 		if a.IsValid() && errors.Is(p.listen("udp", net.JoinHostPort(a.String(), "0")), syscall.EADDRNOTAVAIL) {
 			bad = true
-			p.fault("addresses", "set "+key+" to one of: "+strings.Join(p.own(), ", "), "%s: this machine does not have %s", key, a)
+			p.found.Add(condition.AddressMissing.With(key, strings.Join(p.own(), ", ")), "%s: this machine does not have %s", key, a)
 		}
 	}
 	missing("bind_addr", p.Addresses.Bind)
@@ -115,20 +110,18 @@ func (p *checker) addresses(context.Context) {
 	if a := p.Addresses.AdvertiseLAN; a.IsLoopback() &&
 		slices.ContainsFunc(p.Joining.LAN.RetryJoin, func(s string) bool { return !loopback(s) }) {
 		bad = true
-		p.fault("addresses",
-			"set bind_addr or advertise_addr to an address that the other machines can reach, such as \"{{ GetPrivateIP }}\"",
-			"the agent advertises %s, which other machines cannot reach", a)
+		p.found.Add(condition.AddressIsLoopback, "the agent advertises %s, which other machines cannot reach", a)
 	}
 	interfaces, _ := p.host.Interfaces() // the configuration's check reports an error
 	for _, i := range interfaces {
 		if a := p.Addresses.AdvertiseLAN; i.ForGuests() && slices.Contains(i.Addrs, a) {
 			bad = true
-			p.advise("addresses", "if other machines need to reach this agent, set bind_addr to an address of another interface, and restart it",
+			p.found.Add(condition.AddressForGuests,
 				"the agent advertises %s on %s, which only this machine's containers or virtual machines can reach", a, i.Name)
 		}
 	}
 	if !bad && p.Addresses.AdvertiseLAN.IsValid() { // p.configuration reports an undetermined advertise address
-		p.ok("addresses", "bound to %s, %s is advertised", p.Addresses.Bind, p.Addresses.AdvertiseLAN)
+		p.found.Pass("addresses", "bound to %s, %s is advertised", p.Addresses.Bind, p.Addresses.AdvertiseLAN)
 	}
 }
 
@@ -171,7 +164,7 @@ func portOf(s string, usual int) uint16 {
 // joining checks retry_join and retry_join_wan.
 func (p *checker) joining(ctx context.Context) {
 	if p.enrolled && len(p.members) > 1 {
-		p.ok("joining", "the agent saves the addresses of its servers with its identity")
+		p.found.Pass("joining", "the agent saves the addresses of its servers with its identity")
 		return
 	}
 	p.joinAddresses(ctx, "retry_join", p.Joining.LAN.RetryJoin, p.Addresses.AdvertiseLAN)
@@ -182,11 +175,10 @@ func (p *checker) joining(ctx context.Context) {
 		return
 	}
 	if len(p.members) > 1 {
-		p.ok("joining", "retry_join is empty, but the agent knows %d other members", len(p.members)-1)
+		p.found.Pass("joining", "retry_join is empty, but the agent knows %d other members", len(p.members)-1)
 		return
 	}
-	p.advise("joining", "set retry_join to two or more servers, or run: consul join ADDRESS",
-		"retry_join is empty: this agent is alone until another one joins it")
+	p.found.Add(condition.NoJoinAddress, "retry_join is empty: this agent is alone until another one joins it")
 }
 
 // joinAddresses resolves each address in list and reports those that fail. It also reports a list with fewer than two hosts besides
@@ -196,7 +188,7 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 		return
 	}
 	if p.hidesCredentials(list) {
-		p.advise("joining", "give doctor the same "+key+" with -config-file", "%s is not checked: the agent hides the provider's secrets", key)
+		p.found.Add(condition.JoinProviderUnchecked.With(key), "%s is not checked: the agent hides the provider's secrets", key)
 		return
 	}
 	single := key == "retry_join" && p.Raft.Bootstrap
@@ -212,7 +204,7 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 		} else if strings.Contains(text, "{{") {
 			var err error
 			if expanded, err = p.host.Expand(text); err != nil {
-				p.fault("joining", "correct the template in "+key, "%s: %q: %v", key, text, err)
+				p.found.Add(condition.JoinTemplateInvalid.With(key), "%s: %q: %v", key, text, err)
 				unknown++
 				continue
 			}
@@ -221,8 +213,7 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 			addrs, err := p.resolve(ctx, hostOf(one))
 			if err != nil {
 				unknown++
-				p.fault("joining", "correct the name in "+key+", or its entry in DNS or /etc/hosts",
-					"%s: %s does not resolve: %v", key, hostOf(one), err)
+				p.found.Add(condition.JoinNameUnknown.With(key), "%s: %s does not resolve: %v", key, hostOf(one), err)
 			}
 			for _, a := range addrs {
 				if a = a.Unmap(); !seen[a] && a != self && !(single && a.IsLoopback()) {
@@ -236,15 +227,15 @@ func (p *checker) joinAddresses(ctx context.Context, key string, list []string, 
 	switch {
 	case key == "retry_join" && p.isolation(ctx, targets):
 	case others > 1 || (unknown > 0 && others > 0):
-		p.ok("joining", "%s has %d other addresses", key, others)
+		p.found.Pass("joining", "%s has %d other addresses", key, others)
 	case others == 1:
-		p.advise("joining", "add a second server to "+key,
+		p.found.Add(condition.OneJoinAddress.With(key),
 			"%s has only one other address: while that machine is down, this agent cannot join", key)
 	case unknown > 0, p.onePerPort(list):
 	case single:
-		p.ok("joining", "%s has only this agent's own address, which is enough for a single server", key)
+		p.found.Pass("joining", "%s has only this agent's own address, which is enough for a single server", key)
 	default:
-		p.fault("joining", "list the other servers in "+key, "%s has only this agent's own address", key)
+		p.found.Add(condition.JoinsOnlyItself.With(key), "%s has only this agent's own address", key)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/condition"
 )
 
 // builtinProxy checks the sidecars and virtual address redirection, if the proxy is enabled.
@@ -13,11 +14,12 @@ func (p *checker) builtinProxy(ctx context.Context) {
 	}
 	var status *proxy.Status
 	if err := p.get(ctx, "/v1/internal/connect/proxy", &status); err != nil {
-		p.advise("proxy", "set a token that has agent:read", "the built-in proxy was not checked: %v", err)
+		p.found.Add(condition.RightMissing.Under("proxy").With("agent:read"), "the built-in proxy was not checked: %v", err)
 		return
 	}
 	if status == nil {
-		p.fault("proxy", "restart the agent", "connect.builtin_proxy or connect.proxy_socket is set, but the agent runs without the proxy")
+		p.found.Add(condition.RestartNeeded.Under("proxy").Detailed("restart the agent"),
+			"connect.builtin_proxy or connect.proxy_socket is set, but the agent runs without the proxy")
 		return
 	}
 	if status.Socket != "" && !p.proxyProcesses(status) {
@@ -25,22 +27,22 @@ func (p *checker) builtinProxy(ctx context.Context) {
 	}
 	for _, s := range status.Sidecars {
 		for _, problem := range s.Problems {
-			p.fault("proxy", `see "Troubleshooting" in docs/guides/mesh.md`, "%s: %s", s.ID, problem)
+			p.found.Add(condition.SidecarFails, "%s: %s", s.ID, problem)
 		}
 	}
 	if f := status.Host.Cgroups; f != nil {
-		p.fault("proxy", f.Cure, "%s", f.Problem)
+		p.found.Add(condition.CallersUnidentified.Detailed(f.Cure), "%s", f.Problem)
 	}
 	if f := status.Host.Stamps; f != nil && status.Names != "missing" { // the advice below covers that case
-		p.advise("proxy", f.Cure, "%s", f.Problem)
+		p.found.Add(condition.CallersUnidentified.As(condition.Advice).Detailed(f.Cure), "%s", f.Problem)
 	}
 	switch status.Names {
 	case "missing":
-		p.advise("proxy", "systemctl enable --now consul-mesh; if it is active, restart it",
+		p.found.Add(condition.MeshNotRedirected,
 			"connections to virtual addresses do not reach the proxy at %s: only explicit upstreams work", p.Connect.Proxy.Redirect)
 	case "on":
-		p.ok("proxy", "%d sidecars; connections to virtual addresses reach the proxy", len(status.Sidecars))
+		p.found.Pass("proxy", "%d sidecars; connections to virtual addresses reach the proxy", len(status.Sidecars))
 	default:
-		p.ok("proxy", "%d sidecars, with explicit upstreams only", len(status.Sidecars))
+		p.found.Pass("proxy", "%d sidecars, with explicit upstreams only", len(status.Sidecars))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/miekg/dns"
+
+	"consul.internal/model/condition"
 )
 
 // maxAskedDatacenters limits how many remote datacenters remoteNames queries, because each query makes the agent subscribe to that
@@ -26,7 +28,7 @@ func (p *checker) remoteNames(ctx context.Context) {
 	for _, dc := range remote[:min(len(remote), maxAskedDatacenters)] {
 		name := dns.Fqdn("consul.service." + dc + "." + p.DNS.Domain)
 		if reply, err := p.query(ctx, reachable(p.Addresses.DNS[0]), name); err == nil && isRefusedToken(reply) {
-			p.fault("wan", `run "consul acl agent-token" on each server that "consul federation status" reports, or otherwise on this agent`,
+			p.found.Add(condition.RemoteNamesRefused,
 				"lookups of names in %s return SERVFAIL here: the DNS token of this agent or of its server is not valid, "+
 					"or may not read those names", dc)
 		}

@@ -3,7 +3,7 @@ package doctor
 import (
 	"context"
 
-	"consul.internal/internal/shell"
+	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -16,12 +16,11 @@ func (p *checker) replication(ctx context.Context) {
 	err := p.get(ctx, "/v1/operator/federation/primary", &primary)
 	switch {
 	case err != nil && p.Node.PrimaryDatacenter != p.Node.Datacenter:
-		p.advise("replication", "set a token that has operator:read",
+		p.found.Add(condition.RightMissing.Under("replication").With("operator:read"),
 			"could not ask the leader about replication from the primary datacenter: %v", err)
 	case primary.ReplicationStopped:
 		dc := primary.Datacenter
-		p.fault("replication",
-			"restore a snapshot in "+dc+"; or, to replace the copies with its current data, run: consul federation accept "+shell.Args(dc),
+		p.found.Add(condition.ReplicationStopped.Under("replication").With(dc),
 			"replication is stopped: the primary datacenter %s does not hold the data that this datacenter has copied from it", dc)
 	}
 }

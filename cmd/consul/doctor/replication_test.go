@@ -24,9 +24,9 @@ func TestReplication(t *testing.T) {
 		}
 		p := &checker{Settings: &configs.Settings{}, client: client, hasLeader: true}
 		p.replication(t.Context())
-		reported := len(p.found) == 1 && p.found[0].Level == Fault && strings.HasSuffix(p.found[0].Remedy, "consul federation accept dc1")
+		reported := len(p.found) == 1 && findings(p.found)[0].Level == Fault && strings.HasSuffix(findings(p.found)[0].Remedy, "consul federation accept dc1")
 		if reported != stopped || (!stopped && len(p.found) > 0) {
-			t.Errorf("stopped %v: %v", stopped, p.found)
+			t.Errorf("stopped %v: %v", stopped, findings(p.found))
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	machineresolver "consul.internal/cmd/consul/resolver"
 	"consul.internal/internal/shell"
+	"consul.internal/model/condition"
 	"consul.internal/model/upstream"
 )
 
@@ -39,15 +40,9 @@ func (p *checker) switchedResolver(ctx context.Context, domain string) (isOn boo
 	m := machineresolver.ThisMachine(nil)
 	m.Root = p.root
 	found := m.Check(ctx)
-	for _, f := range found {
-		if f.Fault {
-			p.fault("dns", f.Remedy, "%s", f.Text)
-		} else {
-			p.advise("dns", f.Remedy, "%s", f.Text)
-		}
-	}
+	p.show(found)
 	if m.IsOn() && len(found) == 0 {
-		p.ok("dns", "this machine resolves the names under %s, and the cluster's zones", domain)
+		p.found.Pass("dns", "this machine resolves the names under %s, and the cluster's zones", domain)
 	}
 	return m.IsOn()
 }
@@ -56,7 +51,7 @@ func (p *checker) switchedResolver(ctx context.Context, domain string) (isOn boo
 // through the system resolver, and says which configuration is missing.
 func (p *checker) localResolver(ctx context.Context) {
 	if len(p.Addresses.DNS) == 0 {
-		p.advise("dns", "set ports.dns", "the agent's DNS server is off")
+		p.found.Add(condition.DNSOff, "the agent's DNS server is off")
 		return
 	}
 	at, domain := reachable(p.Addresses.DNS[0]), strings.TrimSuffix(p.DNS.Domain, ".")
@@ -68,13 +63,13 @@ func (p *checker) localResolver(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		if addrs, err := p.lookup(ctx, name); err == nil && len(addrs) > 0 {
-			p.ok("dns", "this machine's resolver resolves %s", strings.TrimSuffix(name, "."))
+			p.found.Pass("dns", "this machine's resolver resolves %s", strings.TrimSuffix(name, "."))
 			return
 		}
 	}
 	servers := p.nameservers()
 	if at.Port() == dnsPort && slices.Contains(servers, at.Addr()) {
-		p.ok("dns", "/etc/resolv.conf points to the agent")
+		p.found.Pass("dns", "/etc/resolv.conf points to the agent")
 		return
 	}
 	r := p.resolver(servers, at, domain)
@@ -83,10 +78,12 @@ func (p *checker) localResolver(ctx context.Context) {
 			"install dnsmasq and write into /etc/dnsmasq.d/consul.conf:\n%s\nor set ports { dns = 53 } and recursors for the "+
 				"agent, and write into /etc/resolv.conf:\nnameserver %s",
 			dnsmasqLine(at, domain), at.Addr())
-		if at.Port() == dnsPort {
+		if slices.ContainsFunc(servers, netip.Addr.IsLoopback) {
+			cure = fmt.Sprintf("let this machine's own resolver forward %s to %s; docs/guides/forwarding.md has the lines for unbound and BIND", domain, at)
+		} else if at.Port() == dnsPort {
 			cure = "give the agent recursors, and write into /etc/resolv.conf:\nnameserver " + at.Addr().String()
 		}
-		p.advise("dns", p.orSwitch(cure),
+		p.found.Add(p.orSwitch(ctx, cure),
 			"names under %s can only be resolved by querying the agent directly (dig @%s -p %d): no local resolver forwards them",
 			domain, shell.Word(at.Addr().String()), at.Port())
 		return
@@ -97,27 +94,31 @@ func (p *checker) localResolver(ctx context.Context) {
 	}
 	switch forwarded, wrong := p.forwardsTo(r, at, domain); {
 	case forwarded && len(r.others) > 0:
-		p.fault("dns", cure, "%s also sends queries for %s to %s, which does not know that domain",
+		p.found.Add(condition.ForwardingMissing.As(condition.Degraded).Detailed(cure),
+			"%s also sends queries for %s to %s, which does not know that domain",
 			r.name, domain, strings.Join(r.others, ", "))
 	case wrong != "":
-		p.fault("dns", cure, "%s forwards %s to %s, but the agent listens at %s", r.name, domain, wrong, at)
+		p.found.Add(condition.ForwardingMissing.As(condition.Degraded).Detailed(cure),
+			"%s forwards %s to %s, but the agent listens at %s", r.name, domain, wrong, at)
 	case !forwarded:
-		p.advise("dns", p.orSwitch(cure), "%s does not forward %s to the agent yet", r.name, domain)
+		p.found.Add(p.orSwitch(ctx, cure), "%s does not forward %s to the agent yet", r.name, domain)
 	case p.self != nil:
-		p.fault("dns", fmt.Sprintf("make %s the nameserver in /etc/resolv.conf (docs/guides/forwarding.md); if it already is, run: %s",
-			r.name, r.reload),
+		p.found.Add(condition.ForwardingUnused.With(r.name),
 			"%s is configured to forward %s to the agent, but names do not resolve", r.name, domain)
 	default:
-		p.ok("dns", "%s forwards %s to the agent", r.name, domain)
+		p.found.Pass("dns", "%s forwards %s to the agent", r.name, domain)
 	}
 }
 
-// orSwitch replaces the manual steps with the equivalent command, if this is the packaged agent and the machine has no dnsmasq.
-func (p *checker) orSwitch(byHand string) string {
+// orSwitch recommends "consul resolver on" in place of the manual steps, unless that command would refuse.
+func (p *checker) orSwitch(ctx context.Context, byHand string) condition.Problem {
 	if p.Paths.DataDir != packageData || p.exists("/etc/dnsmasq.conf") {
-		return byHand
+		return condition.ForwardingMissing.Detailed(byHand)
 	}
-	return "sudo consul resolver on"
+	if err := p.refusal(ctx); err != nil {
+		return condition.ForwardingMissing.Detailed(byHand + "\nThis must be done by hand, because " + err.Error())
+	}
+	return condition.ResolverOff
 }
 
 func dnsmasqLine(at netip.AddrPort, domain string) string {
@@ -197,7 +198,7 @@ func otherServers(files []string, agent netip.AddrPort) (others []string) {
 func (p *checker) nameservers() (out []netip.Addr) {
 	text, err := os.ReadFile(p.etc("/etc/resolv.conf"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		p.advise("dns", "ls -l /etc/resolv.conf", "cannot read /etc/resolv.conf: %v", err)
+		p.found.Add(condition.ResolvConfUnreadable, "cannot read /etc/resolv.conf: %v", err)
 	}
 	for _, server := range machineresolver.Nameservers(string(text)) {
 		out = append(out, netip.MustParseAddr(server)) // Nameservers has validated it

@@ -2,11 +2,10 @@ package doctor
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/internal/shell"
+	"consul.internal/model/condition"
 	"consul.internal/model/configentry"
 )
 
@@ -23,8 +22,7 @@ func (p *checker) waitingEntries(ctx context.Context) {
 			return // the agent runs an earlier release
 		}
 		for _, e := range waiting {
-			read := fmt.Sprintf("consul config read -kind %s -name %s", shell.Word(kind), shell.Word(e.Name))
-			p.advise("routing", "to activate it, run: "+read+" | consul config write -",
+			p.found.Add(condition.EntryWaits.With(kind, e.Name),
 				"%s %q was stored before all servers ran release 0.3.0, so it does not yet split, place or balance connections",
 				kind, e.Name)
 		}

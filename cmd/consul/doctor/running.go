@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/configs/debugconfig"
 	"consul.internal/gossip/cloudjoin"
+	"consul.internal/model/condition"
 )
 
 // takeRunning takes p.Settings from the running agent if /etc/consul.d does not exist or the agent uses no configuration files. It
@@ -25,12 +26,12 @@ func (p *checker) takeRunning(ctx context.Context) (useFiles bool) {
 		return true
 	case s != nil:
 		p.Settings, p.fromAgent = s, true
-		p.ok("configuration", "the running agent does not read %s, so its own settings are checked", packageConfig)
+		p.found.Pass("configuration", "the running agent does not read %s, so its own settings are checked", packageConfig)
 	case err != nil && !absent(err):
 		p.unanswered(err)
 		p.enrolmentStatus(ctx)
 	default:
-		p.fault("configuration", "specify the files with -config-dir, or a running agent with -http-addr",
+		p.found.Add(condition.ConfigurationNotFound,
 			"%s does not exist, and no agent on this machine reports its settings", packageConfig)
 	}
 	return false

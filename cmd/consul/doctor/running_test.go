@@ -48,7 +48,7 @@ func TestAgentStartedWithFlags(t *testing.T) {
 		if code != 0 {
 			t.Errorf("exit %d: %+v", code, found)
 		}
-		wantFinding(t, found, "ports", OK, "the agent listens at all 8")
+		wantFinding(t, found, "ports", OK, "the agent listens on all 8")
 		wantFinding(t, found, "joining", OK, "2 other addresses")
 		wantFinding(t, found, "gossip", OK, "is encrypted")
 		wantFinding(t, found, "acl", OK, "deny")

@@ -10,6 +10,7 @@ import (
 	"consul.internal/cmd/consul/announce"
 	"consul.internal/configs"
 	"consul.internal/dnsserver/readiness"
+	"consul.internal/model/condition"
 )
 
 const sharedCheck = "shared address"
@@ -21,15 +22,14 @@ func (p *checker) sharedAddresses(ctx context.Context) {
 		return
 	}
 	if p.Ports.DNS != 53 {
-		p.advise(sharedCheck, "set ports.dns = 53, unless a load balancer translates the port",
-			"ports.dns is %d, but DHCP cannot tell clients a port", p.Ports.DNS)
+		p.found.Add(condition.SharedAddressPort, "ports.dns is %d, but DHCP cannot tell clients a port", p.Ports.DNS)
 	}
 	if p.DNS.NeedsCookieSecret() {
-		p.advise(sharedCheck, "give all agents behind the address the same dns_config.cookie_secret",
+		p.found.Add(condition.SharedAddressCookies,
 			"this agent's DNS cookies do not exempt a client from the limits of the other agents")
 	}
 	if !p.HTTP.On() {
-		p.fault(sharedCheck, "set ports.http or ports.https", "the HTTP API is off, so nothing can read the agent's state")
+		p.found.Add(condition.SharedAddressWithoutHTTP, "the HTTP API is off, so nothing can read the agent's state")
 	}
 	p.sharedSource(shared)
 	if !p.answers {
@@ -37,13 +37,14 @@ func (p *checker) sharedAddresses(ctx context.Context) {
 	}
 	switch status, err := announce.ReadStatus(ctx, p.client); {
 	case err != nil:
-		p.fault(sharedCheck, "check -http-addr and http_config.block_endpoints", "could not read the agent's state: %v", err)
+		p.found.Add(condition.SharedAddressStateUnknown, "could not read the agent's state: %v", err)
 	case status.State == readiness.Down:
-		p.fault(sharedCheck, "read its log (journalctl -u consul)", "the agent is down: %s", status.Reason)
+		p.found.Add(condition.DNSDown.As(condition.Degraded).Under("shared address"), "the agent is down: %s", status.Reason)
 	case !slices.Equal(status.SharedAddresses, shared):
-		p.fault(sharedCheck, "restart the agent", "the agent listens on %v, but the configuration has %v", status.SharedAddresses, shared)
+		p.found.Add(condition.RestartNeeded.Under("shared address").Detailed("restart the agent"),
+			"the agent listens on %v, but the configuration has %v", status.SharedAddresses, shared)
 	default:
-		p.ok(sharedCheck, "the agent is %s: %s", status.State, status.Reason)
+		p.found.Pass(sharedCheck, "the agent is %s: %s", status.State, status.Reason)
 		p.addressUnit(shared)
 	}
 }
@@ -59,23 +60,20 @@ func (p *checker) addressUnit(shared []netip.Addr) {
 	offered := slices.ContainsFunc(interfaces, func(i configs.Interface) bool {
 		return announce.Owns(i.Name) && slices.ContainsFunc(i.Addrs, func(a netip.Addr) bool { return slices.Contains(shared, a) })
 	})
-	const arguments = " ARGS in /etc/default/consul-address, and restart consul-address"
 	priority, _ := readLine(p.etc(announce.PriorityFile)) // Stat reports a missing file
 	switch info, err := os.Stat(p.etc(announce.PriorityFile)); {
 	case err != nil:
-		p.advise(sharedCheck, "unless a load balancer checks this agent, run: systemctl enable --now consul-address",
-			"the unit consul-address has not run, so no routing daemon learns the state")
+		p.found.Add(condition.AddressUnitOff, "the unit consul-address has not run, so no routing daemon learns the state")
 	case p.now().Sub(info.ModTime()) > announce.Lifetime || priority == "0":
-		p.fault(sharedCheck, "read its log (journalctl -u consul-address), and check /etc/default/consul-address",
-			"the unit consul-address has stopped, or considers the agent to be down")
+		p.found.Add(condition.AddressUnitDown, "the unit consul-address has stopped, or considers the agent to be down")
 	case routes && !vrrp && !offered:
-		p.fault(sharedCheck, "remove -vrrp from"+arguments, "the address is not on an interface that BIRD or FRR announces")
+		p.found.Add(condition.AddressNotAnnounced, "the address is not on an interface that BIRD or FRR announces")
 	case vrrp && !routes && offered:
-		p.fault(sharedCheck, "add -vrrp to"+arguments, "this machine has the address even while keepalived assigns it to another machine")
+		p.found.Add(condition.AddressHeldTwice, "this machine has the address even while keepalived assigns it to another machine")
 	case !routes && !vrrp:
-		p.advise(sharedCheck, "start one; /usr/share/consul/routing has files for BIRD and keepalived", "found no routing daemon")
+		p.found.Add(condition.NoRoutingDaemon, "found no routing daemon")
 	default:
-		p.ok(sharedCheck, "the unit consul-address and a routing daemon run")
+		p.found.Pass(sharedCheck, "the unit consul-address and a routing daemon run")
 	}
 }
 
@@ -92,8 +90,7 @@ func (p *checker) sharedSource(shared []netip.Addr) {
 	}
 	for _, peer := range peers {
 		if from := sourceFor(peer); slices.Contains(shared, from) {
-			p.fault(sharedCheck, `add the shared address with "scope host" (IPv4) or "preferred_lft 0" (IPv6), `+
-				"and give the machine an address of its own",
+			p.found.Add(condition.SharedAddressIsSource,
 				"traffic to %s leaves from %s, so its replies may reach another machine", peer.Addr(), from)
 			return
 		}

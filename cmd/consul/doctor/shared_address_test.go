@@ -29,8 +29,8 @@ func TestAddressUnit(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if p.addressUnit(shared); p.found[0].Level != c.want {
-			t.Errorf("%+v: got %+v", c, p.found)
+		if p.addressUnit(shared); findings(p.found)[0].Level != c.want {
+			t.Errorf("%+v: got %+v", c, findings(p.found))
 		}
 	}
 }

@@ -29,10 +29,10 @@ func TestSources(t *testing.T) {
 		{Level: Advice, Text: "c has not been read yet"},
 	}
 	if len(p.found) != len(want) {
-		t.Fatalf("doctor found %v, want %v", p.found, want)
+		t.Fatalf("doctor found %v, want %v", findings(p.found), want)
 	}
 	for i, w := range want {
-		if f := p.found[i]; f.Level != w.Level || !strings.Contains(f.Text, w.Text) {
+		if f := findings(p.found)[i]; f.Level != w.Level || !strings.Contains(f.Text, w.Text) {
 			t.Errorf("got %v, want %v", f, w)
 		}
 	}

@@ -12,9 +12,11 @@ import (
 	"syscall"
 	"time"
 
-	"consul.internal/internal/shell"
+	"golang.org/x/sys/unix"
+
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/untrusted"
+	"consul.internal/model/condition"
 )
 
 const (
@@ -38,13 +40,12 @@ const (
 func (p *checker) clock(context.Context) {
 	switch ok, err := p.synced(); {
 	case err != nil:
-		p.advise("clock", "check with: timedatectl", "could not check whether the clock is synchronised: %v", err)
+		p.found.Add(condition.ClockUnknown, "could not check whether the clock is synchronised: %v", err)
 	case ok && p.hasWrongClock(): // the enrolment has reported it
 	case !ok:
-		p.advise("clock", "run: timedatectl set-ntp true (or install chrony or systemd-timesyncd); for a container do so on its host",
-			"the clock is not synchronised; certificates, tokens and logs depend on it")
+		p.found.Add(condition.ClockNotSynchronised, "the clock is not synchronised; certificates, tokens and logs depend on it")
 	default:
-		p.ok("clock", "is synchronised")
+		p.found.Pass("clock", "is synchronised")
 	}
 }
 
@@ -59,16 +60,16 @@ func (p *checker) limits(context.Context) {
 	if pid != 0 {
 		whose = "the agent"
 	}
-	const cure = "set LimitNOFILE=65536 in the unit (systemctl edit consul), or run ulimit -n 65536 in the shell that starts the agent"
 	switch {
 	case err != nil:
-		p.advise("limits", cure, "could not read the limit of open files: %v", err)
+		p.found.Add(condition.FewOpenFiles.As(condition.Advice), "could not read the limit of open files: %v", err)
 	case n < minFiles:
-		p.fault("limits", cure, "%s may open only %d files and connections, which is too few", whose, n)
+		p.found.Add(condition.FewOpenFiles, "%s may open only %d files and connections, which is too few", whose, n)
 	case n < enoughFiles:
-		p.advise("limits", cure, "%s may open %d files and connections, which is too few for many clients", whose, n)
+		p.found.Add(condition.FewOpenFiles.As(condition.Advice),
+			"%s may open %d files and connections, which is too few for many clients", whose, n)
 	default:
-		p.ok("limits", "%s may open %d files and connections", whose, n)
+		p.found.Pass("limits", "%s may open %d files and connections", whose, n)
 	}
 }
 
@@ -102,7 +103,7 @@ func readLine(path string) (string, error) {
 func (p *checker) data(context.Context) {
 	dir := p.Paths.DataDir
 	if dir == "" {
-		p.ok("data", "this agent stores nothing on disk")
+		p.found.Pass("data", "this agent stores nothing on disk")
 		return
 	}
 	info, err := os.Stat(dir)
@@ -111,27 +112,46 @@ func (p *checker) data(context.Context) {
 		return
 	}
 	if err != nil {
-		p.fault("data", "run consul doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
+		p.found.Add(condition.DataUnreadable, "cannot read %s: %v", dir, err)
 		return
 	}
 	before := len(p.found)
 	p.checkOwner(dir, info)
+	p.checkWritable(dir)
 	p.checkSpace(dir)
 	p.checkDamage(dir)
 	if len(p.found) == before {
-		p.ok("data", "%s has no problems", dir)
+		p.found.Pass("data", "%s has no problems", dir)
 	}
+}
+
+// checkWritable reports the first directory in which the agent cannot create files. Root may write anywhere, so the mode counts too.
+func (p *checker) checkWritable(dir string) {
+	_ = filepath.WalkDir(dir+"/", func(path string, d fs.DirEntry, err error) error { // checkOwner reports what cannot be read
+		if err != nil || !d.IsDir() {
+			return nil
+		}
+		info, err := d.Info()
+		switch denied := p.access(path, unix.W_OK); {
+		case errors.Is(denied, syscall.EROFS), errors.Is(denied, syscall.EPERM): // EPERM means that it is immutable
+			p.found.Add(condition.DiskReadOnly, "%s is read-only, so the agent can save nothing: %v", path, denied)
+		case err == nil && info.Mode().Perm()&0o700 != 0o700:
+			p.found.Add(condition.DataReadOnly.With(dir), "%s is read-only for its owner (mode %04o)", path, info.Mode().Perm())
+		default:
+			return nil
+		}
+		return fs.SkipAll
+	})
 }
 
 // checkNewDataDir checks whether the agent can create the directory.
 func (p *checker) checkNewDataDir(dir string) {
 	parent := filepath.Dir(dir)
 	if info, err := os.Stat(parent); err != nil || !info.IsDir() {
-		p.fault("data", "create it: install -d -m 0700 -o consul -g consul "+shell.Args(dir),
-			"neither %s nor the directory above it exists", dir)
+		p.found.Add(condition.DataMissing.With(dir), "neither %s nor the directory above it exists", dir)
 		return
 	}
-	p.ok("data", "%s does not exist yet", dir)
+	p.found.Pass("data", "%s does not exist yet", dir)
 	p.checkSpace(parent)
 }
 
@@ -139,13 +159,13 @@ func (p *checker) checkNewDataDir(dir string) {
 // other users can read or write.
 func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	if mode := info.Mode().Perm(); mode&0o022 != 0 {
-		p.fault("data", "chmod 700 "+shell.Args(dir), "%s can be changed by other users (mode %04o)", dir, mode)
+		p.found.Add(condition.DirectoryOpen.With(dir), "%s can be changed by other users (mode %04o)", dir, mode)
 	} else if mode&0o077 != 0 {
-		p.advise("data", "chmod 700 "+shell.Args(dir), "%s can be read by other users (mode %04o)", dir, mode)
+		p.found.Add(condition.DirectoryOpen.As(condition.Advice).With(dir), "%s can be read by other users (mode %04o)", dir, mode)
 	}
 	owner, known := uid(info)
 	if me := os.Geteuid(); known && me != 0 && owner != uint32(me) {
-		p.fault("data", "run this command with sudo; if the agent should run as this user: chown -R "+shell.Args(strconv.Itoa(me), dir),
+		p.found.Add(condition.DataOfOtherUser.With(strconv.Itoa(me), dir),
 			"%s belongs to user %d, but this command runs as user %d", dir, owner, me)
 		return
 	}
@@ -163,9 +183,9 @@ func (p *checker) checkOwner(dir string, info fs.FileInfo) {
 	})
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist): // a running agent may delete files during the walk
-		p.fault("data", "run consul doctor as root or as the agent's user", "cannot read %s: %v", dir, err)
+		p.found.Add(condition.DataUnreadable, "cannot read %s: %v", dir, err)
 	case len(strange) > 0:
-		p.fault("data", "chown -R --reference="+shell.Word(dir)+" "+shell.Args(dir),
+		p.found.Add(condition.DataOwnersDiffer.With(dir),
 			"%d files in %s do not belong to the owner of the directory, such as %s; was the agent started as root?",
 			len(strange), dir, strange[0])
 	}
@@ -179,18 +199,17 @@ func uid(info fs.FileInfo) (uint32, bool) {
 }
 
 func (p *checker) checkSpace(dir string) {
-	const cure = "free space on that file system, or move the directory (data_dir) to a larger one"
 	r, err := p.room(dir)
 	switch {
 	case err != nil:
-		p.advise("data", "check with: df "+shell.Args(dir), "could not read the free space: %v", err)
+		p.found.Add(condition.SpaceUnknown.With(dir), "could not read the free space: %v", err)
 	case r.bytes < minSpace:
-		p.fault("data", cure, "%s has %d MiB of free space", dir, r.bytes>>20)
+		p.found.Add(condition.DiskFull, "%s has %d MiB of free space", dir, r.bytes>>20)
 	case r.bytes < enoughSpace:
-		p.advise("data", cure, "%s has %d MiB of free space", dir, r.bytes>>20)
+		p.found.Add(condition.DiskFull.As(condition.Advice), "%s has %d MiB of free space", dir, r.bytes>>20)
 	}
 	if err == nil && r.files < minInodes {
-		p.fault("data", "remove small files from that file system (df -i shows it)", "%s has only enough free inodes for %d files", dir, r.files)
+		p.found.Add(condition.NoInodes, "%s has only enough free inodes for %d files", dir, r.files)
 	}
 }
 
@@ -211,24 +230,20 @@ func (p *checker) checkDamage(dir string) {
 			leftover++
 		case info.Size() > 0:
 		case name == "node-id":
-			p.fault("data", "write this node's ID into it (consul operator raft list-peers on another server shows it); "+
-				"on a client agent remove the file", "%s is empty", path)
+			p.found.Add(condition.NodeIDEmpty, "%s is empty", path)
 		case slices.Contains([]string{"mark", "cluster", "members", "meta"}, name) &&
 			strings.Contains(path, string(filepath.Separator)+"raft"+string(filepath.Separator)):
-			p.fault("data", "if there are other servers, stop this one, remove "+filepath.Join(dir, "raft")+
-				" and start it again, so that it copies their data; "+
-				"if this is the only server, start it from a backup (consul agent -restore, see docs/guides/backup.md)",
-				"%s is empty: this server's raft log is damaged", path)
+			p.found.Add(condition.RaftFileEmpty, "%s is empty: this server's raft log is damaged", path)
 		case filepath.Ext(name) == ".json":
-			p.fault("data", "remove the file and register its service or check again", "%s is empty", path)
+			p.found.Add(condition.SavedFileEmpty, "%s is empty", path)
 		}
 		return nil
 	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
-		p.fault("data", "check the disk (dmesg), and make a backup of the files that can be read", "%s: %v", dir, err)
+		p.found.Add(condition.DiskError, "%s: %v", dir, err)
 	}
 	if leftover > 0 && p.self == nil {
-		p.advise("data", "find "+dir+" -name '.*.tmp-*' -delete, while the agent is stopped",
+		p.found.Add(condition.TemporaryFiles.With(dir),
 			"%s has %d temporary files left by writes that a crash interrupted; they are harmless", dir, leftover)
 	}
 }
@@ -251,15 +266,12 @@ func (p *checker) certificates(context.Context) {
 	if p.enrolled { // the identity replaces the files of the server port
 		cfg.InternalRPC = tlsx.Part{}
 	} else if r.CertFile == "" && r.CAFile == "" && r.CAPath == "" && h.CertFile == "" {
-		p.advise("certificates", `run "consul tls ca create" and "consul tls cert create", and add a tls block; see docs/guides/tls.md`,
-			"TLS is off: everybody on the network can read the traffic and connect")
+		p.found.Add(condition.TLSOff, "TLS is off: everybody on the network can read the traffic and connect")
 		return
 	}
 	settings, err := tlsx.New(cfg)
 	if err != nil {
-		p.fault("certificates",
-			"correct the file, or create new certificates: consul tls ca create; consul tls cert create -server -dc "+
-				shell.Word(p.Node.Datacenter), "%v", err)
+		p.found.Add(condition.TLSFileInvalid.With(p.Node.Datacenter), "%v", err)
 		return
 	}
 	bad := false
@@ -267,11 +279,9 @@ func (p *checker) certificates(context.Context) {
 		switch {
 		case settings.IsCertificateWarning(w):
 			bad = true
-			p.fault("certificates",
-				"create a new one: consul tls cert create -server -dc "+shell.Word(p.Node.Datacenter)+
-					" (-client on client agents), replace the file and run: consul reload", "%s", w)
+			p.found.Add(condition.CertificateInvalid.With(p.Node.Datacenter), "%s", w)
 		default:
-			p.advise("certificates", "see the tls block of the configuration", "%s", w)
+			p.found.Add(condition.TLSSetting, "%s", w)
 		}
 	}
 	for _, d := range []struct {
@@ -279,8 +289,7 @@ func (p *checker) certificates(context.Context) {
 		protocol *tlsx.Protocol
 	}{{"tls.internal_rpc", settings.InternalRPC}, {"tls.https", settings.HTTPS}} {
 		if end, ok := d.protocol.AuthorityExpiry(); ok && end.Sub(p.now()) < expiryNotice {
-			p.advise("certificates", `create a new CA with "consul tls ca create", add it to ca_file on all agents, `+
-				"and then replace their certificates (docs/guides/tls.md)",
+			p.found.Add(condition.AuthorityExpires,
 				"the CA of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(end.Sub(p.now()).Hours()/24))
 		}
 		end, ok := d.protocol.Expiry()
@@ -288,11 +297,10 @@ func (p *checker) certificates(context.Context) {
 			continue
 		}
 		if left := end.Sub(p.now()); left < expiryNotice {
-			p.advise("certificates", `get a new certificate from its CA, for example with "consul tls cert create"; `+
-				"replace the file and run: consul reload",
+			p.found.Add(condition.CertificateExpires,
 				"the certificate of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(left.Hours()/24))
 		} else {
-			p.ok("certificates", "the certificate of %s is valid until %s", d.name, end.UTC().Format(time.DateOnly))
+			p.found.Pass("certificates", "the certificate of %s is valid until %s", d.name, end.UTC().Format(time.DateOnly))
 		}
 	}
 }

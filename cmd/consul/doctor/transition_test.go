@@ -43,7 +43,7 @@ func TestNewPortAwaitsRestart(t *testing.T) {
 	in := &configs.Input{CheckOnly: true, Files: []string{w.m.etc(packageConfig)}, Fragments: []string{fmt.Sprintf("data_dir = %q", w.dir)}}
 	found, err := runChecks(t.Context(), doctorCommand(new(command.App), w.m), w.m, in, true)
 	w.must(err)
-	if faults := faultsOf(found); len(faults) != 1 || !strings.Contains(faults[0].Text, "ports.http take effect only at a restart") {
+	if faults := faultsOf(findings(found)); len(faults) != 1 || !strings.Contains(faults[0].Text, "ports.http take effect only at a restart") {
 		t.Errorf("got %+v, want only the pending restart", faults)
 	}
 }

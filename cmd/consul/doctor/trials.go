@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/internal/shell"
+	"consul.internal/model/condition"
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
 )
@@ -21,8 +21,7 @@ func (p *checker) trials(ctx context.Context) {
 	}
 	for _, e := range entries {
 		if t := intention.TrialOf(e); t.Running(time.Now()) {
-			p.advise("intentions",
-				"once the log shows no more callers that you want to allow, run: consul intention trial -end "+shell.Args(e.Name),
+			p.found.Add(condition.IntentionsOnTrial.With(e.Name),
 				"the intentions of %s are on trial: denied connections are let through until %s", e.Name, t)
 		}
 	}

@@ -32,11 +32,11 @@ func TestUnansweredZones(t *testing.T) {
 		p := &checker{client: client, hasLeader: true}
 		p.unansweredZones(t.Context())
 		if len(p.found) != tt.findings {
-			t.Errorf("got %v, want %d findings", p.found, tt.findings)
+			t.Errorf("got %v, want %d findings", findings(p.found), tt.findings)
 		}
 		for _, want := range tt.want {
-			if !strings.Contains(fmt.Sprint(p.found), want) {
-				t.Errorf("got %v, want %q", p.found, want)
+			if !strings.Contains(fmt.Sprint(findings(p.found)), want) {
+				t.Errorf("got %v, want %q", findings(p.found), want)
 			}
 		}
 	}
@@ -49,7 +49,7 @@ func TestZonesThroughRelease3(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &checker{client: client, hasLeader: true, self: map[string]map[string]any{"Config": {"Version": "1.21.0+0.3.0"}}}
-	if p.unansweredZones(t.Context()); !strings.Contains(fmt.Sprint(p.found), "runs release 0.3.0") {
-		t.Errorf("got %v", p.found)
+	if p.unansweredZones(t.Context()); !strings.Contains(fmt.Sprint(findings(p.found)), "runs release 0.3.0") {
+		t.Errorf("got %v", findings(p.found))
 	}
 }

@@ -37,7 +37,7 @@ func TestAgentMustRun(t *testing.T) {
 				p.Paths.IdentityDir = w.dir + "-identity"
 			}
 			p.noAgent(t.Context())
-			wantFinding(t, p.found, "agent", tt.level, tt.text)
+			wantFinding(t, findings(p.found), "agent", tt.level, tt.text)
 		})
 	}
 }
@@ -70,9 +70,9 @@ func TestUnitMustStartAgain(t *testing.T) {
 		p := newWard(t).withUnit("/etc/consul.d", "active", enabled)
 		p.show(agentunit.CheckBoot(t.Context(), p.systemctl, "consul"))
 		if want != "" {
-			wantFinding(t, p.found, "agent", Fault, want)
+			wantFinding(t, findings(p.found), "agent", Fault, want)
 		} else if len(p.found) > 0 {
-			t.Errorf("an enabled unit has the findings %+v", p.found)
+			t.Errorf("an enabled unit has the findings %+v", findings(p.found))
 		}
 	}
 }
@@ -83,8 +83,8 @@ func TestOtherUserIsToldToUseSudo(t *testing.T) {
 	w.m.userOf = func(context.Context, string) *agentunit.User { return &agentunit.User{Name: "consul", UID: 4711} }
 	p := &checker{machine: w.m}
 	p.readFiles(t.Context(), &configs.Input{Files: []string{"/etc/consul@test.d"}, CheckOnly: true})
-	if len(p.found) != 1 || p.found[0].Remedy != "run: sudo consul doctor" {
-		t.Errorf("got %+v, want only the advice to use sudo", p.found)
+	if len(p.found) != 1 || findings(p.found)[0].Remedy != "run: sudo consul doctor" {
+		t.Errorf("got %+v, want only the advice to use sudo", findings(p.found))
 	}
-	wantFinding(t, p.found, "rights", Fault, "was not checked")
+	wantFinding(t, findings(p.found), "rights", Fault, "was not checked")
 }

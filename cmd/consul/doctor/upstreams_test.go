@@ -21,16 +21,17 @@ func TestUpstreams(t *testing.T) {
 	}
 	p := &checker{client: client, self: map[string]map[string]any{}}
 	p.upstreams(t.Context())
-	for i := range p.found {
-		p.found[i].Remedy = ""
+	found := findings(p.found)
+	for i := range found {
+		found[i].Remedy, found[i].Code = "", ""
 	}
 	want := []Finding{
-		{"upstreams", Fault, "the recursor 10.0.0.1:53 does not answer: i/o timeout", ""},
-		{"upstreams", Advice, "the DNS server 10.0.0.3:53 (for a.example, b.example) gave no usable answer to the probe: the server answered REFUSED", ""},
-		{"upstreams", Advice, "the DNS server 127.0.0.1:8600 (for a.example) is this agent itself, and is left out", ""},
-		{"upstreams", OK, "1 of 4 upstream DNS servers answer, the slowest in 12.0 ms", ""},
+		{Check: "upstreams", Level: Fault, Text: "the recursor 10.0.0.1:53 does not answer: i/o timeout"},
+		{Check: "upstreams", Level: Advice, Text: "the DNS server 10.0.0.3:53 (for a.example, b.example) gave no usable answer to the probe: the server answered REFUSED"},
+		{Check: "upstreams", Level: Advice, Text: "the DNS server 127.0.0.1:8600 (for a.example) is this agent itself, and is left out"},
+		{Check: "upstreams", Level: OK, Text: "1 of 4 upstream DNS servers answer, the slowest in 12.0 ms"},
 	}
-	if !slices.Equal(p.found, want) {
-		t.Errorf("got %v", p.found)
+	if !slices.Equal(found, want) {
+		t.Errorf("got %v", findings(p.found))
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/model/condition"
 	"consul.internal/model/dnszone"
 )
 
@@ -34,7 +35,7 @@ func (p *checker) zones(ctx context.Context) {
 			err = p.zoneRecords(z, listing.Records)
 		}
 		if err != nil {
-			p.advise("zones", "run this command again", "could not check the records of DNS zone %s: %v", z.Name, err)
+			p.found.Add(condition.Unchecked.Under("zones"), "could not check the records of DNS zone %s: %v", z.Name, err)
 		}
 	}
 }
@@ -56,7 +57,7 @@ func (p *checker) zoneRecords(z dnszone.Description, records []dnszone.Record) e
 	}
 	excesses := dnszone.Excesses(slices.Values(sets), "")
 	for _, e := range excesses[:min(len(excesses), maxRejected)] {
-		p.advise("zones", dnszone.ExcessRemedy, "in DNS zone %s, %s", z.Name, e)
+		p.found.Add(condition.RecordSetLarge, "in DNS zone %s, %s", z.Name, e)
 	}
 	return nil
 }
@@ -67,11 +68,10 @@ func (p *checker) rejectedRecords(zone, apex string, sets []*dnszone.Set) {
 	n := 0
 	for err := range dnszone.Rejected(apex, sets) {
 		if n++; n <= maxRejected {
-			p.fault("zones", `correct it with "consul dns record set", or use "consul dns record delete"`,
-				"DNS zone %s has a record that makes BIND or Knot reject every transfer: %v", zone, err)
+			p.found.Add(condition.RecordRejected, "DNS zone %s has a record that makes BIND or Knot reject every transfer: %v", zone, err)
 		}
 	}
 	if n > maxRejected {
-		p.fault("zones", "correct the records above, and run this command again", "DNS zone %s has %d more such records", zone, n-maxRejected)
+		p.found.Add(condition.MoreFindings.As(condition.Degraded), "DNS zone %s has %d more such records", zone, n-maxRejected)
 	}
 }

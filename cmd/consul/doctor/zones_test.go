@@ -21,8 +21,8 @@ func TestZones(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &checker{client: client, hasLeader: true}
-	if p.zones(t.Context()); len(p.found) != 1 || !strings.Contains(p.found[0].Text, "h.z SSHFP: a fingerprint of type 2 needs 64") {
-		t.Errorf("zones found %v, want one finding on the length of the SSHFP fingerprint", p.found)
+	if p.zones(t.Context()); len(p.found) != 1 || !strings.Contains(findings(p.found)[0].Text, "h.z SSHFP: a fingerprint of type 2 needs 64") {
+		t.Errorf("zones found %v, want one finding on the length of the SSHFP fingerprint", findings(p.found))
 	}
 }
 
@@ -46,8 +46,8 @@ func TestSecondaryZones(t *testing.T) {
 		"fault secondary zone a has never been copied", "fault secondary zone b expired at 1999-01-02", "zone c is held: accept 1",
 		"fault secondary zone d is not being copied", "ok secondary zone e", "advice secondary zone e omits records",
 	} {
-		if !strings.Contains(fmt.Sprint(p.found), want) {
-			t.Errorf("%q is not in %v", want, p.found)
+		if !strings.Contains(fmt.Sprint(findings(p.found)), want) {
+			t.Errorf("%q is not in %v", want, findings(p.found))
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestZonesAboveTheLimitsOfBIND(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &checker{client: client, hasLeader: true}
-	if p.zones(t.Context()); len(p.found) != 1 || !strings.Contains(p.found[0].Text, "pool.z A has 101 records") {
-		t.Errorf("zones found %v, want one finding on the 101 records of pool.z", p.found)
+	if p.zones(t.Context()); len(p.found) != 1 || !strings.Contains(findings(p.found)[0].Text, "pool.z A has 101 records") {
+		t.Errorf("zones found %v, want one finding on the 101 records of pool.z", findings(p.found))
 	}
 }

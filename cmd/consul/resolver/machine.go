@@ -136,7 +136,7 @@ func (m *Machine) refuseRestart(ctx context.Context) error {
 		return out
 	}
 	if faults := agentunit.CheckRestart(ctx, ask, agentUnit); len(faults) > 0 {
-		return fmt.Errorf("%s: %s", faults[0].Text, faults[0].Remedy)
+		return fmt.Errorf("%s: %s", faults[0].Text, faults[0].Next())
 	}
 	switch c := m.unloaded(ctx); {
 	case c.StartError != "":

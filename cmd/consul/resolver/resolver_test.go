@@ -213,7 +213,7 @@ func TestConvertsOnlyTheFlagsDropIn(t *testing.T) {
 			continue
 		}
 		f.wantFiles(name, before)
-		if found := f.Check(t.Context()); len(found) != 1 || found[0].Fault {
+		if found := f.Check(t.Context()); len(found) != 1 || found[0].Severity.IsFault() {
 			t.Errorf("%s: Check returned %+v, want advice", name, found)
 		}
 	}
@@ -249,7 +249,7 @@ func TestCheckFindsFaults(t *testing.T) {
 			}
 			f.put(tt.later)
 			found := f.Check(t.Context())
-			if !slices.ContainsFunc(found, func(f Finding) bool { return f.Fault && strings.Contains(f.Text, want) }) {
+			if !slices.ContainsFunc(found, func(f condition.Condition) bool { return f.Severity.IsFault() && strings.Contains(f.Text, want) }) {
 				t.Errorf("Check returned %+v, want a fault with %q", found, want)
 			}
 		})
@@ -348,7 +348,7 @@ func TestLinkIsUsedWheneverProgramsAskResolved(t *testing.T) {
 				if err != nil || link != tt.link || port != tt.port || agentIsFirst(f.read(resolvConf)) != tt.port {
 					t.Errorf("%s, upgraded %t: got %v and the files %q; want the link: %t, the port: %t", name, upgraded, err, f.files(), tt.link, tt.port)
 				}
-				if found := f.Check(t.Context()); slices.ContainsFunc(found, func(f Finding) bool { return f.Fault }) {
+				if found := f.Check(t.Context()); slices.ContainsFunc(found, func(f condition.Condition) bool { return f.Severity.IsFault() }) {
 					t.Errorf("%s, upgraded %t: Check returned %+v, want no fault", name, upgraded, found)
 				}
 				if err := f.Off(t.Context()); err != nil {
@@ -368,7 +368,7 @@ func TestCheckNamesTheRuleForSELinux(t *testing.T) {
 			t.Fatal(err)
 		}
 		const want = "semanage port -a -t dns_port_t -p tcp 8600"
-		if found := f.Check(t.Context()); len(found) != 1 || !strings.Contains(found[0].Remedy, want) {
+		if found := f.Check(t.Context()); len(found) != 1 || !strings.Contains(found[0].Next(), want) {
 			t.Errorf("Check returned %+v, want advice with %q", found, want)
 		}
 	})

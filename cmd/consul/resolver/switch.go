@@ -17,6 +17,7 @@ import (
 	"consul.internal/dnsserver/routing"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/condition"
 	"consul.internal/model/upstream"
 )
 
@@ -88,7 +89,7 @@ func (m *Machine) On(ctx context.Context) error {
 	}
 	m.say("This machine resolves the names under %s, and the cluster's zones.", domainOf(s))
 	for _, f := range slices.Concat(m.checkZones(ctx), m.checkTCP(ctx), m.checkBypass(), m.checkLeftovers()) {
-		m.say("Warning: %s: %s.", f.Text, f.Remedy)
+		m.say("Warning: %s: %s.", f.Text, f.Next())
 	}
 	if servers := Nameservers(m.read(resolvConf)); len(servers) > maxNameservers && m.exists(routing.PortRequest(dataDir)) {
 		m.say("Warning: programs use only %d name servers, so they do not ask %s while the agent is stopped.", maxNameservers, servers[maxNameservers])
@@ -171,7 +172,7 @@ func (m *Machine) revive(ctx context.Context) {
 // awaitZones gives the agent time to list its zones, and the unit time to route them. An agent that is late does no harm.
 func (m *Machine) awaitZones(ctx context.Context) error {
 	for deadline := time.Now().Add(listingTimeout); time.Now().Before(deadline) && sleep.For(ctx, pollEvery); {
-		if !slices.ContainsFunc(m.checkZones(ctx), func(f Finding) bool { return f.pending }) {
+		if !m.checkZones(ctx).Has(condition.RoutesLate) {
 			break
 		}
 	}

@@ -23,16 +23,14 @@ func addUnit(ctx context.Context, c *command.Command, r *situation.Report) {
 		return
 	}
 	for _, f := range agentunit.CheckBoot(ctx, agentunit.Systemctl, "consul") {
-		addDegraded(r, f.Topic, "This agent would not start again", f.Text, f.Remedy)
+		addDegraded(r, situation.NewFinding(f.Problem, "This agent would not start again", f.Text))
 	}
 }
 
 // addDegraded adds a finding after the findings whose state is down.
-func addDegraded(r *situation.Report, topic, title, text, next string) {
+func addDegraded(r *situation.Report, found situation.Finding) {
 	afterDown := len(slices.DeleteFunc(slices.Clone(r.Findings), func(f situation.Finding) bool { return f.State != situation.Down }))
-	r.Findings = slices.Insert(r.Findings, afterDown, situation.Finding{
-		State: situation.Degraded, Topic: topic, Subject: topic, Title: title, Text: text, Next: next,
-	})
+	r.Findings = slices.Insert(r.Findings, afterDown, found)
 	if r.State != situation.Down {
 		r.State = situation.Degraded
 	}

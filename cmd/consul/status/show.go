@@ -11,6 +11,7 @@ import (
 	"consul.internal/cmd/consul/command"
 	"consul.internal/httpapi/situation"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 )
 
 // maxSubject is the greatest width to which subjects are padded.
@@ -26,12 +27,20 @@ func show(c *command.Command, r *situation.Report, asJSON bool) error {
 		showDetail(c, r)
 	}
 	width := 0
-	for _, f := range r.Findings {
+	for _, f := range r.Causes() {
 		width = min(max(width, len(f.Subject)), maxSubject)
 	}
+	var causes, hidden []condition.Code
 	for _, f := range r.Findings {
+		if f.Cause != "" {
+			causes, hidden = append(causes, f.Cause), append(hidden, f.Code)
+			continue
+		}
 		c.Say("  %-9s %-*s   %s%s", f.State, width, f.Subject, f.Text, age(f))
 		c.Say("  %-9s %-*s   -> %s", "", max(width, len(f.Subject)), "", c.AsTyped(f.Next))
+	}
+	if len(hidden) > 0 {
+		c.Say("%s", condition.Footnote(causes, hidden))
 	}
 	if r.Detail == nil && r.Servers.Reached && (r.State == situation.Down || r.State == situation.Degraded) {
 		c.Say("To see what has changed, run: %s", c.AsTyped("consul history -since=1h"))
@@ -42,8 +51,8 @@ func show(c *command.Command, r *situation.Report, asJSON bool) error {
 func headline(r *situation.Report) string {
 	var parts []string
 	n := cmp.Or(r.Services, new(summary.Counts))
-	if len(r.Findings) > 0 && (r.State == situation.Down || r.State == situation.Degraded) {
-		if title := r.Findings[0].Title; title != "" {
+	if causes := r.Causes(); len(causes) > 0 && (r.State == situation.Down || r.State == situation.Degraded) {
+		if title := causes[0].Title; title != "" {
 			parts = append(parts, strings.ToLower(title[:1])+title[1:])
 		}
 	}
@@ -58,6 +67,8 @@ func headline(r *situation.Report) string {
 	switch {
 	case len(parts) > 0:
 		return strings.Join(parts, ", ")
+	case r.State == situation.Healthy && slices.ContainsFunc(r.Findings, isVanished):
+		return "no check fails, but a service is gone"
 	case r.State == situation.Healthy:
 		return "all is well"
 	case r.State == situation.Unknown:
@@ -65,6 +76,8 @@ func headline(r *situation.Report) string {
 	}
 	return "a check is failing"
 }
+
+func isVanished(f situation.Finding) bool { return f.Code == condition.ServiceVanished.Code }
 
 // answeredFrom returns the words that follow "down" if a failover covers all the services.
 func answeredFrom(r *situation.Report, services summary.Names) string {

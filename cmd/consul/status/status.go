@@ -34,7 +34,8 @@ func statusCommand(a *command.App) *command.Command {
 		`Shows what is down or degraded in the datacenter, the worst first. Failing checks are
 grouped by their cause, and each line has its next step. With NAME it shows one service,
 or else the node of that name. NAME may be a DNS name, such as web.service.consul.
-The command also works without servers.
+The command also works without servers. A cause hides its consequences. With -format=json
+all findings appear, each with a code from docs/reference/problems.md.
 
     $ consul status
     $ consul status web

@@ -1,0 +1,95 @@
+package condition
+
+func dnsGroup() Group {
+	return Group{"DNS", []Problem{
+		DNSDown, DNSStale, DNSOff, NoFullCopy, UpstreamDown, ServerUpstreamDown, UpstreamRefuses, UpstreamIsSelf, ZoneDeleted,
+		AliasWithoutTarget, ZoneUnanswered, RecordRejected, RecordSetLarge, SecondaryZoneOutdated, SecondaryZoneIncomplete,
+		DelegationUncopied,
+	}}
+}
+
+var (
+	DNSDown = Problem{
+		Code: "dns-down", Topic: "dns", Severity: Down,
+		Meaning: "The agent cannot answer DNS queries.",
+		Follows: []Code{"no-server", "server-port-blocked", "machine-refused"},
+		Remedy:  do("read the agent's log: %s", cmd{"journalctl", "-u", "consul"}),
+	}
+	DNSStale = Problem{
+		Code: "dns-stale", Topic: "dns", Severity: Degraded,
+		Meaning: "The agent's answers are stale, although its datacenter has a leader.",
+		Follows: []Code{"server-disk-fails"},
+		Remedy:  do("run: %s", cmd{"consul", "doctor"}),
+	}
+	DNSOff = Problem{
+		Code: "dns-off", Topic: "dns", Severity: Advice,
+		Meaning: "The agent's DNS server is off.",
+		Remedy:  do("set ports.dns"),
+	}
+	NoFullCopy = Problem{
+		Code: "no-full-copy", Topic: "names", Severity: Advice,
+		Meaning: "During an outage, the agent could answer only the names that it has looked up before.",
+		Remedy:  do(`raise the limit that the message names; see "Full copies" in docs/reference/cluster.md`),
+	}
+	UpstreamDown = Problem{
+		Code: "upstream-down", Topic: "upstreams", Severity: Degraded,
+		Meaning: "An upstream DNS server does not answer this agent.",
+		Remedy:  do("check the server and the network path to it, or correct its address"),
+	}
+	ServerUpstreamDown = Problem{
+		Code: "server-upstream-down", Topic: "upstreams", Severity: Degraded,
+		Meaning: "A recursor does not answer a server.",
+		Remedy:  do("check the recursor and the network path to it, or correct recursors on that server"),
+	}
+	UpstreamRefuses = Problem{
+		Code: "upstream-refuses", Topic: "upstreams", Severity: Advice,
+		Meaning: "An upstream DNS server gives no usable answer.",
+		Remedy:  do("check that the server resolves names for this agent's address"),
+	}
+	UpstreamIsSelf = Problem{
+		Code: "upstream-is-self", Topic: "upstreams", Severity: Advice,
+		Meaning: "A forwarded DNS zone lists this agent as its server.",
+		Remedy:  do("make sure that the zone has other servers"),
+	}
+	ZoneDeleted = Problem{
+		Code: "zone-deleted", Topic: "policy", Severity: Advice,
+		Meaning: "A DNS zone was deleted within the last hour.",
+		Remedy:  do(`"%s" shows what has changed, and "%s" reverts a mistake`, cmd{"consul", "history"}, cmd{"consul", "undo", "ID"}),
+	}
+	AliasWithoutTarget = Problem{
+		Code: "alias-without-target", Topic: "zones", Severity: Advice,
+		Meaning: "An ALIAS record points to a name that does not exist.",
+		Remedy:  do("bring the target back, or correct the record; the details are in: %s", cmd{"consul", "explain", "{NAME}"}),
+	}
+	ZoneUnanswered = Problem{
+		Code: "zone-unanswered", Topic: "zones", Severity: Advice,
+		Meaning: "Some agents do not answer a DNS zone, or an ALIAS in it.",
+		Remedy:  do("give their DNS token the right that the message names, or upgrade them"),
+	}
+	RecordRejected = Problem{
+		Code: "record-rejected", Topic: "zones", Severity: Degraded,
+		Meaning: "A record makes BIND or Knot reject every transfer of its DNS zone.",
+		Remedy: do(`correct it with "%s", or use "%s"`,
+			cmd{"consul", "dns", "record", "set"}, cmd{"consul", "dns", "record", "delete"}),
+	}
+	RecordSetLarge = Problem{
+		Code: "record-set-large", Topic: "zones", Severity: Advice,
+		Meaning: "A name has more records than BIND accepts by default.",
+		Remedy:  do("set max-records-per-type and max-types-per-name to 0 in the zone's block of named.conf"),
+	}
+	SecondaryZoneOutdated = Problem{
+		Code: "secondary-zone-outdated", Topic: "zones", Severity: Degraded,
+		Meaning: "A secondary DNS zone is not being copied from its primary.",
+		Remedy:  do(`check the primary; "%s" shows the details`, cmd{"consul", "dns", "zone", "status", "{ZONE}"}),
+	}
+	SecondaryZoneIncomplete = Problem{
+		Code: "secondary-zone-incomplete", Topic: "zones", Severity: Advice,
+		Meaning: "A secondary DNS zone omits invalid records.",
+		Remedy:  do(`correct them at the primary; "%s" lists them`, cmd{"consul", "dns", "zone", "status", "{ZONE}"}),
+	}
+	DelegationUncopied = Problem{
+		Code: "delegation-uncopied", Topic: "zones", Severity: Advice,
+		Meaning: "A secondary DNS zone delegates names to its own primary.",
+		Remedy:  do(`copy that zone too, with "%s"`, cmd{"consul", "dns", "zone", "create", "-primary={ADDRESS}", "{ZONE}"}),
+	}
+)

@@ -1,0 +1,133 @@
+package condition
+
+func serversGroup() Group {
+	return Group{"Servers and quorum", []Problem{
+		NoServer, ServerPortBlocked, NoLeader, NoElection, ServersWithoutData, ClusterNotFormed, BootstrapWaits, ServerDown,
+		EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories, HistoryOfOldRelease, HistoryDropped,
+		ServersFarApart, RoundTripsUnknown,
+	}}
+}
+
+var (
+	NoServer = Problem{
+		Code: "no-server", Topic: "servers", Severity: Down,
+		Meaning: "The agent reaches no server, neither by RPC nor by gossip.",
+		Follows: []Code{"clock-differs", "certificate-not-yet-valid", "server-put-back", "address-lost", "machine-refused"},
+		Remedy: do("start the servers: %s; if they run, open the firewall to their server and gossip ports; if they have new addresses, run: %s",
+			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"sudo", "consul", "join", "ADDRESS"}),
+		OnlyIf: "they are lost for good",
+		Final:  do("follow docs/guides/recovery.md"),
+	}
+	ServerPortBlocked = Problem{
+		Code: "server-port-blocked", Topic: "servers", Severity: Down,
+		Meaning: "Gossip reports live servers, but no server answers a call.",
+		Follows: []Code{"clock-differs", "certificate-not-yet-valid", "server-put-back", "address-lost", "machine-refused"},
+		Remedy: do("unless the servers have just stopped, either a firewall blocks the server port (TCP 8300 by default) or TLS fails; run: %s",
+			cmd{"consul", "doctor"}),
+	}
+	NoLeader = Problem{
+		Code: "no-leader", Topic: "servers", Severity: Down,
+		Meaning: "Too few servers take part to elect a leader, so all writes fail.",
+		Follows: []Code{"server-disk-fails", "bootstrap-waits", "certificate-not-yet-valid", "address-lost"},
+		Remedy:  do("start the missing servers: %s. Do not delete any data directory", cmd{"sudo", "systemctl", "start", "consul"}),
+		OnlyIf:  "most servers are lost for good",
+		Final:   do(`follow "Most servers are lost" in docs/guides/recovery.md`),
+	}
+	NoElection = Problem{
+		Code: "no-election", Topic: "servers", Severity: Down,
+		Meaning: "A majority of the servers runs, but has no leader.",
+		Follows: []Code{
+			"servers-without-data", "server-disk-fails", "bootstrap-waits", "clock-differs", "certificate-not-yet-valid", "server-put-back",
+			"address-lost", "disk-full", "no-inodes",
+		},
+		Remedy: do(`a majority of the servers seems to run, so try again in ten seconds, and then read the servers' logs for refused connections (certificates, firewalls); see "Find the cause" in docs/guides/recovery.md`),
+	}
+	ServersWithoutData = Problem{
+		Code: "servers-without-data", Topic: "servers", Severity: Down,
+		Meaning: "There is no leader, and some running servers have lost their data and so their votes.",
+		Remedy:  do("start any other server that still has its data. Do not delete any data directory"),
+		OnlyIf:  "most servers have lost their data for good",
+		Final: do(`follow "Most servers are lost" in docs/guides/recovery.md, which runs "%s" on {SERVERS}`,
+			cmd{"consul", "operator", "raft", "recover"}),
+	}
+	ClusterNotFormed = Problem{
+		Code: "cluster-not-formed", Topic: "servers", Severity: Down,
+		Meaning: "The servers have never formed a cluster.",
+		Follows: []Code{"bootstrap-waits", "server-disk-fails", "disk-full", "clock-differs", "certificate-not-yet-valid", "address-lost"},
+		Remedy:  do(`start as many servers as bootstrap_expect says, and list them in retry_join on each; see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`),
+	}
+	BootstrapWaits = Problem{
+		Code: "bootstrap-waits", Topic: "bootstrap", Severity: Down,
+		Meaning: "The running servers have no data, and wait for the other enrolled servers.",
+		Remedy:  do("start {MISSING}"),
+		OnlyIf:  "those servers are gone for good",
+		Final: do(`run on {WAITING}: %s | %s && %s. Then delete that file, and run "%s"; see "Into a new cluster" in docs/guides/backup.md`,
+			cmd{"echo", "bootstrap_expect = {COUNT}"},
+			cmd{"sudo", "tee", "/etc/consul.d/expect.hcl"},
+			cmd{"sudo", "systemctl", "restart", "consul"},
+			cmd{"consul", "revoke", "{NAME}"}),
+	}
+	ServerDown = Problem{
+		Code: "server-down", Topic: "servers", Severity: Degraded,
+		Meaning: "A voter is down or unhealthy, so the datacenter survives fewer failures.",
+		Follows: []Code{"server-disk-fails"},
+		Remedy: do("start the agent there: %s; if it runs, run there: %s",
+			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"consul", "doctor"}),
+		OnlyIf: "the server is gone for good",
+		Final:  do("run: %s", cmd{"consul", "force-leave", "{NAME}"}),
+	}
+	EnrolledServerDown = Problem{
+		Code: "enrolled-server-down", Topic: "servers", Severity: Degraded,
+		Meaning: "An enrolled voter is down or unhealthy. It keeps its vote until it is revoked, so the datacenter survives fewer failures.",
+		Follows: []Code{"server-disk-fails"},
+		Remedy: do("start the agent there: %s; if it runs, run there: %s",
+			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"consul", "doctor"}),
+		OnlyIf: "the server is gone for good",
+		Final:  do("run: %s", cmd{"consul", "revoke", "-datacenter={DATACENTER}", "{NAME}"}),
+	}
+	ServerMissing = Problem{
+		Code: "server-missing", Topic: "servers", Severity: Degraded,
+		Meaning: "An enrolled server is not a member of the cluster.",
+		Follows: []Code{"server-disk-fails", "bootstrap-waits"},
+		Remedy:  do("start the agent there: %s", cmd{"sudo", "systemctl", "start", "consul"}),
+		OnlyIf:  "the server is gone for good",
+		Final:   do("run: %s", cmd{"consul", "revoke", "-datacenter={DATACENTER}", "{NAME}"}),
+	}
+	TwoServers = Problem{
+		Code: "two-servers", Topic: "servers", Severity: Advice,
+		Meaning: "The datacenter has two voters, and needs both.",
+		Remedy:  do(`add a third server; if one was removed, "%s" shows it`, cmd{"consul", "members"}),
+	}
+	TwoClusters = Problem{
+		Code: "two-clusters", Topic: "servers", Severity: Degraded,
+		Meaning: "Servers of several clusters share one gossip pool.",
+		Remedy:  do(`decide which cluster to keep, and save a snapshot of each; see "Two clusters in one pool" in docs/guides/cluster.md`),
+	}
+	TwoHistories = Problem{
+		Code: "two-histories", Topic: "servers", Severity: Degraded,
+		Meaning: "The servers hold two histories of the data, and cannot decide between them.",
+		Remedy:  do("start {SERVERS}, and delete no data directory"),
+		OnlyIf:  "that is impossible or does not help",
+		Final:   do(`choose the history to keep, as "After a disk was put back" in docs/guides/recovery.md says`),
+	}
+	HistoryOfOldRelease = Problem{
+		Code: "history-of-old-release", Topic: "servers", Severity: Degraded,
+		Meaning: "A server with another history runs a release that cannot give way.",
+		Remedy:  do("upgrade {SERVER} to release 0.6.0 or later; the servers then decide by themselves"),
+	}
+	HistoryDropped = Problem{
+		Code: "history-dropped", Topic: "servers", Severity: Degraded,
+		Meaning: "A server has saved and dropped writes that only it had.",
+		Remedy:  do(`repeat the lost changes that you need, and then move the file out of its directory; see "After a disk was put back" in docs/guides/recovery.md`),
+	}
+	ServersFarApart = Problem{
+		Code: "servers-far-apart", Topic: "raft", Severity: Degraded,
+		Meaning: "The round trip between two servers is too long for raft's timers.",
+		Remedy:  do("set performance { raft_multiplier = {NUMBER} } on all servers and restart them one by one; it is better to place the servers of a datacenter closer together"),
+	}
+	RoundTripsUnknown = Problem{
+		Code: "round-trips-unknown", Topic: "raft", Severity: Degraded,
+		Meaning: "The round trips between the servers could not be read.",
+		Remedy:  do("check whether there is a leader: %s", cmd{"consul", "operator", "raft", "list-peers"}),
+	}
+)
