@@ -67,7 +67,11 @@ func (r *Router) callRemote(ctx context.Context, dc string, t *task, hop int) er
 			}
 			return failed
 		}
-		err = failed
+		// A datacenter without a quorum has dead servers, which are tried last. Their errors must not hide a survivor's reply.
+		silent := fault.Of(failed) == fault.Unavailable || (t.read != nil && fault.Of(failed) == fault.Unknown)
+		if !silent || fault.Of(err) != fault.NoLeader {
+			err = failed
+		}
 	}
 	return err
 }

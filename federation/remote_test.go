@@ -286,6 +286,22 @@ func TestRemoteGone(t *testing.T) {
 	})
 }
 
+func TestRemoteWithoutQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newFederation(t, "dc1", "dc2")
+		defer e.close(t)
+		e.of("dc2")[0].host.Down()
+		e.of("dc2")[1].follow("")
+		e.of("dc2")[2].host.Down()
+		const want = "No cluster leader in datacenter dc2"
+		for name, from := range map[string]rpc.Caller{"client": e.client, "server": e.of("dc1")[0].router} {
+			if _, err := getIn(t.Context(), from, "dc2", rpc.Default); fault.Of(err) != fault.NoLeader || err.Error() != want {
+				t.Errorf("read in dc2 from the %s = %v, want %q", name, err, want)
+			}
+		}
+	})
+}
+
 // TestSpokes checks that datacenters which reach only a third one reach each other
 // through it, also when one of its servers dies.
 func TestSpokes(t *testing.T) {

@@ -213,7 +213,7 @@ func (r *Router) retry(ctx context.Context, dc string, t *task) error {
 			if t.remote && !t.leaderless && t.unknown == nil {
 				return errUnreachable(dc, err)
 			}
-			return t.noLeader()
+			return t.noLeader(dc)
 		}
 	}
 }

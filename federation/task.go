@@ -152,7 +152,7 @@ func (t *task) retryable(err error) bool {
 
 // noRoute reports whether the call should give up on reaching a remote datacenter.
 func (t *task) noRoute(err error) bool {
-	return t.remote && fault.Of(err) == fault.Unavailable && !t.blocking && time.Since(t.began) >= remoteHold
+	return t.remote && !t.leaderless && fault.Of(err) == fault.Unavailable && !t.blocking && time.Since(t.began) >= remoteHold
 }
 
 // mayAsk reports whether servers other than the local one and the leader may be tried now. The
@@ -188,10 +188,13 @@ func (t *task) pause(ctx context.Context) bool {
 func around(d time.Duration) time.Duration { return sleep.Jitter(d * 4 / 3) }
 
 // noLeader returns the error for a call that timed out waiting for a leader.
-func (t *task) noLeader() error {
+func (t *task) noLeader(dc string) error {
 	if t.unknown != nil {
 		return fault.Because(fault.UnconfirmedWrite,
 			fault.Newf(fault.Unknown, "No cluster leader; the change may or may not have happened: %w", t.unknown))
+	}
+	if t.remote {
+		return fault.Newf(fault.NoLeader, "No cluster leader in datacenter %s", dc)
 	}
 	return fault.Newf(fault.NoLeader, "No cluster leader")
 }

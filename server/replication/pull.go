@@ -122,7 +122,7 @@ func (s *puller) replicate(ctx context.Context, k kind) {
 		pause := sleep.Doubled(failures, backend.RetryMin, retryMax)
 		if stopped {
 			pause = sourceInterval
-		} else if errors.Is(err, fault.NoRoute) || errors.Is(err, errMissingLinks) {
+		} else if errors.Is(err, fault.NoRoute) || errors.Is(err, fault.NoLeader) || errors.Is(err, errMissingLinks) {
 			pause = min(pause, retryAway)
 		}
 		s.pauseWith(ctx, token, sleep.Jitter(pause))
