@@ -85,20 +85,31 @@ func (s *Ops) warnings(v *authz.Filter, d *catalog.Drain) (list warning.List) {
 
 // unmatched returns a warning for each selector of d that matches no instance.
 func (s *Ops) unmatched(d *catalog.Drain) (list warning.List) {
-	const later = "check the spelling; the drain applies to instances that match later"
+	const (
+		later = "the drain applies to instances that match later"
+		typo  = "check the spelling; " + later
+	)
 	st := s.Store.State()
 	if d.Service != "" && !st.HasService(d.Service) {
-		list.Addf("drain: Service %q has no instance in datacenter %s: %s", d.Service, s.Config.Datacenter, later)
+		list.Addf("drain: Service %q has no instance in datacenter %s: %s", d.Service, s.Config.Datacenter, typo)
 	}
-	if len(d.NodeMeta) > 0 && d.Node() == "" {
+	if d.Node() != "" {
+		if _, exists := st.Node(d.Node()); !exists {
+			list.Addf("drain: datacenter %s has no node %q: %s", s.Config.Datacenter, d.Node(), typo)
+		}
+	} else if len(d.NodeMeta) > 0 {
 		if _, nodes := st.Nodes(nil); !slices.ContainsFunc(nodes, d.MatchesNode) {
-			list.Addf("drain: no node of datacenter %s matches NodeMeta: %s", s.Config.Datacenter, later)
+			list.Addf("drain: no node of datacenter %s matches NodeMeta: %s", s.Config.Datacenter, typo)
 		}
 	}
 	if d.Zone != "" && !s.coversInstance(&catalog.Drain{Zone: d.Zone}) {
-		list.Addf("drain: Zone %q has no instance in datacenter %s: %s", d.Zone, s.Config.Datacenter, later)
+		list.Addf("drain: Zone %q has no instance in datacenter %s: %s", d.Zone, s.Config.Datacenter, typo)
 	}
-	if list == nil && !s.coversInstance(d) {
+	switch {
+	case list != nil, s.coversInstance(d):
+	case d.Node() != "" && d.Service == "":
+		list.Addf("drain: node %q has no service to drain: %s", d.Node(), later)
+	default:
 		list.Addf("drain: datacenter %s has no instance of %s: %s", s.Config.Datacenter, d.Selection(), later)
 	}
 	return list

@@ -90,7 +90,13 @@ func TestDrainRefusalsAndWarnings(t *testing.T) {
 	s, _ := servertest.Open(t, true, 20*time.Second)
 	servertest.PlaceInZones(t, s, "web", "a")
 	servertest.PlaceInZones(t, s, "db", "b")
+	idle := catalog.Registration{Node: &catalog.Node{Name: "idle", Address: "10.0.0.9"}}
+	servertest.Do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: idle})
 	for want, o := range map[string]catalog.DrainOrder{
+		`no node "idel": check the spelling`: {Node: "idel"},
+		"no service to drain: the drain":     {Node: "Idle"},
+		"db in node node-a: the drain":       {Node: "node-a", Service: "db"},
+
 		"":                                  {Zone: "A", Service: "Web", NodeMeta: map[string]string{"rack": "a"}},
 		`Zone "c" has no instance`:          {Zone: "c"},
 		`Service "wbe" has no instance`:     {Zone: "a", Service: "wbe"},
