@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/changefeed"
 )
 
@@ -73,6 +74,16 @@ func (w *restoreWindow) isFormer(cluster string) bool {
 
 // isOpen reports whether the mirror is still waiting for the servers to restore a former cluster's data.
 func (w *restoreWindow) isOpen() bool { return time.Now().Before(w.until) }
+
+// warning returns the log message for names that are kept. Accepting a datacenter has no effect once it has restored a snapshot.
+func (w *restoreWindow) warning(datacenter string) string {
+	const kept = "the servers are a new cluster that lacks services or nodes of the former one; they are answered as stale for now. "
+	if w.position.Epoch > 0 {
+		return kept + "This ends by itself, when agents and replication have had time to add what is missing"
+	}
+	return kept + `Restore a snapshot (docs/guides/backup.md), or run "consul federation accept ` + shell.Args(datacenter) +
+		`" if none will come`
+}
 
 // isRepeated reports whether the window is open only because the agent has restarted: the agent had already seen the restore, and is not
 // keeping any names because of it.
@@ -162,9 +173,7 @@ func (m *Mirror) keep(e *entry) {
 	if !m.restore.kept {
 		m.restore.kept = true
 		m.sweepSoon()
-		m.deps.Logger.Warn(
-			"the servers are a new cluster that lacks services or nodes of the former one; they are answered as stale for now. "+
-				"Restore a snapshot (docs/guides/backup.md), or run \"consul federation accept\" if none will come",
+		m.deps.Logger.Warn(m.restore.warning(m.cfg.Datacenter),
 			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
 	}
 	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer

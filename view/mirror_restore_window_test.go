@@ -1,6 +1,7 @@
 package view
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,5 +52,15 @@ func TestOnlyAnotherClusterAwaitsTheToken(t *testing.T) {
 	w.noteAccepted("")
 	if w.awaitsToken("old") || !w.awaitsToken("new") || !w.awaitsToken("") {
 		t.Error("only the cluster that has accepted the token can revoke it")
+	}
+}
+
+func TestAcceptIsAdvisedOnlyBeforeRestore(t *testing.T) {
+	for position, want := range map[Position]bool{{Cluster: "new"}: true, {Cluster: "new", Epoch: 1}: false} {
+		var w restoreWindow
+		w.note(position)
+		if got := w.warning("dc2"); strings.Contains(got, "consul federation accept dc2") != want {
+			t.Errorf("the warning at %+v is %q, want advice to accept: %t", position, got, want)
+		}
 	}
 }
