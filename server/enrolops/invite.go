@@ -115,7 +115,14 @@ func (s *Ops) checkSite(id *identity.State, i *trust.Invitation) error {
 		return fault.Newf(fault.Conflict, "%s has become the primary datacenter: create a new invitation", s.Primary())
 	case known && !enrolled && id.Ledger.HadSite(name):
 		return fault.Newf(fault.Conflict, "datacenter %s is revoked, and has not left the WAN pool yet: try again in a minute", name)
-	case enrolled, known && !slices.Contains(unenrolled, i.Node+"."+name):
+	case enrolled && !known:
+		return fault.Newf(fault.Conflict, `datacenter %s exists already as an enrolled site, but is not connected: start its servers, `+
+			`or choose another name. If it is gone for good, free its name with "consul revoke -site=%s"`, name, shell.Word(name))
+	case enrolled:
+		return fault.Newf(fault.Conflict, `datacenter %s exists already: choose another name, or add a server to it with `+
+			`"consul invite -server -datacenter=%s". If it is gone for good, free its name with "consul revoke -site=%[2]s"`,
+			name, shell.Word(name))
+	case known && !slices.Contains(unenrolled, i.Node+"."+name):
 		return fault.Newf(fault.Conflict, `datacenter %s exists already: choose another name, or add a server to it with `+
 			`"consul invite -server -datacenter=%s"`, name, shell.Word(name))
 	case id.Branches[name] && !i.Site.Branch:

@@ -89,3 +89,22 @@ func TestBranchFollowsSuccessorOfRevokedSite(t *testing.T) {
 		f.Consistently(15*time.Second, "afterwards", well)
 	})
 }
+
+func TestForgottenSiteKeepsItsNameUntilRevoked(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		invite := func() error {
+			_, err := f.Request("fra1", f.Root, "PUT /v1/enrolment/invite", `{"Role": "branch", "Site": "ams"}`)
+			return err
+		}
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Settle()
+		f.WantRefusal(invite(), "consul revoke -site=ams")
+		f.Must(f.Leave(f.Nodes["ams1"]))
+		f.Insist("fra1", "PUT /v1/operator/federation/forget/ams", "")
+		f.Eventually(5*time.Second, "forgotten", rcodeAt(f, "fra1", "ams", dns.RcodeNameError))
+		f.WantRefusal(invite(), "is not connected")
+		f.WantRefusal(invite(), "consul revoke -site=ams")
+		f.Insist("fra1", "PUT /v1/enrolment/revoke", `{"Site": "ams"}`)
+		f.Eventually(time.Minute, "the name is free", invite)
+	})
+}
