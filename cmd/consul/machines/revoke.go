@@ -21,6 +21,7 @@ needs acl:write and operator:write, and prints what the revocation cannot do.
     $ sudo consul revoke -site=shop-12`).WithClient(true)
 	var body struct{ Node, Site string }
 	c.Flags.StringVar(&body.Site, "site", "", "Revoke this datacenter or branch, with all its machines. This needs a global token.")
+	c.Flags.Bool("yes", false, "Accepted as in other commands; this command never asks.")
 	c.Narrowing("site", "datacenter")
 	c.NonEmpty("datacenter")
 	c.Do = func(args []string) error {

@@ -19,3 +19,11 @@ func TestRevokeWithUnknownResult(t *testing.T) {
 		}
 	}
 }
+
+func TestRevokeAcceptsYes(t *testing.T) {
+	seen := commandtest.Answering(t, map[string]string{"/v1/enrolment/revoke": "{}"})
+	for _, line := range []string{"revoke -token=t -yes s1", "revoke -token=t s1 -yes"} {
+		c := commandtest.Case{Args: strings.Fields(line), Out: "Machine s1 is revoked.\n"}
+		c.Check(t, Commands(), seen)
+	}
+}
