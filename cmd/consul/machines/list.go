@@ -28,8 +28,11 @@ func list[V any](c *command.Command, client *api.Client, kind string) ([]V, erro
 func machinesCommand(a *command.App) *command.Command {
 	c := a.New("consul machines [options]", "Lists the enrolled machines",
 		`Lists the enrolled servers of all sites, and the client agents of one datacenter. It needs
-operator:read. The last column has the accessor ID of the agent's token. "consul allow"
-changes the services that this token may register.`).WithClient(true)
+operator:read. "Agent Token" is the accessor ID of the agent's token. "consul allow"
+changes the services that this token may register.
+
+"State" is up, maintenance, down, or absent if the agent has left or has never started. It is
+unknown if the machine's datacenter does not answer, or if your token lacks node:read.`).WithClient(true)
 	asJSON := c.JSONFormat()
 	return c.DoWithClient(func(client *api.Client) error {
 		all, err := list[trust.Machine](c, client, trust.KindMachines)
@@ -42,7 +45,8 @@ changes the services that this token may register.`).WithClient(true)
 		if *asJSON {
 			return c.JSON(all, "    ")
 		}
-		rows := [][]string{{"Node", "DC", "Type", "Enrolled", "Invitation", "Agent Token"}}
+		health := readHealth(client, all)
+		rows := [][]string{{"Node", "DC", "Type", "Enrolled", "Invitation", "Agent Token", "State"}}
 		for _, m := range all {
 			kind := "client"
 			if m.Server {
@@ -51,7 +55,10 @@ changes the services that this token may register.`).WithClient(true)
 			if m.Site.Branch {
 				kind = "branch-" + kind
 			}
-			rows = append(rows, []string{m.Name, m.Site.Datacenter, kind, m.Enrolled.Format(time.DateOnly), cmp.Or(m.Invitation, "-"), m.Accessors.Agent})
+			rows = append(rows, []string{
+				m.Name, m.Site.Datacenter, kind, m.Enrolled.Format(time.DateOnly), cmp.Or(m.Invitation, "-"), m.Accessors.Agent,
+				health[m.Site.Datacenter].state(m.Name),
+			})
 		}
 		c.Table(rows)
 		return nil
