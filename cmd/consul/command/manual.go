@@ -81,7 +81,7 @@ func (s Set) overview(a *App, version string) string {
 	manHead(&b, "consul", version, "finds services by DNS and HTTP")
 	b.WriteString(".SH SYNOPSIS\n.nf\nconsul [\\-\\-version] [\\-\\-help] <command> [<args>]\n.fi\n.SH COMMANDS\n")
 	for _, name := range slices.Sorted(maps.Keys(s)) {
-		if name != Manual {
+		if !slices.Contains(hiddenCommands, name) {
 			fmt.Fprintf(&b, ".TP\n.BR consul\\-%s (1)\n%s\n", roff(strings.ReplaceAll(name, " ", "-")), roff(s[name](a).synopsis))
 		}
 	}

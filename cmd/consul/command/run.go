@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -37,18 +38,29 @@ func (s Set) Run(a *App, version string, args []string) int {
 		Version:    version,
 		Args:       args,
 		Commands:   table,
-		HelpFunc:   cli.BasicHelpFunc("consul"),
+		HelpFunc:   s.groupedHelp,
 		HelpWriter: a.Out, ErrorWriter: a.Err,
 		Autocomplete:   true,
-		HiddenCommands: []string{Manual},
+		HiddenCommands: hiddenCommands,
+	}
+	unknown, hint := s.unknownCommand(c.Subcommand(), c.SubcommandArgs()), ""
+	if unknown != "" {
+		hint = s.hint(unknown)
+	}
+	if hint != "" {
+		c.ErrorWriter = io.Discard // the list of commands would bury the hint
 	}
 	code, err := c.Run()
 	if err != nil {
 		a.Fail("%v", err)
 		return 1
 	}
-	if name := s.unknownCommand(c.Subcommand(), c.SubcommandArgs()); code != 0 && name != "" {
-		a.Fail("\nThere is no command %q%s", name, s.hint(name)) // printed below the list of commands
+	switch {
+	case code == 0:
+	case hint != "":
+		a.Fail("There is no command %q%s", unknown, hint)
+	case unknown != "":
+		a.Fail("\nThere is no command %q", unknown) // printed below the list of commands
 	}
 	return code
 }
@@ -77,6 +89,16 @@ func (s Set) unknownCommand(name string, args []string) string {
 	return name
 }
 
+// synonyms maps words that users guess to the command for that task. Their spelling is too different for hclconf.Nearest.
+var synonyms = map[string]string{
+	"enrolment": "enroll", "enrollment": "enroll", "invitation": "invite", "invitations": "invite list", "maintenance": "maint",
+	"health": "status", "logs": "monitor", "nodes": "catalog nodes", "datacenters": "catalog datacenters", "undrain": "drain cancel",
+	"register": "services register", "deregister": "services deregister", "services list": "catalog services",
+	"backup": "snapshot save", "restore": "snapshot restore", "forget": "federation forget", "promote": "federation promote",
+	"zone": "dns zone", "record": "dns record", "token": "acl token", "raft": "operator raft",
+	"resolver enable": "resolver on", "resolver disable": "resolver off", "resolver check": "resolver status",
+}
+
 // hint explains why the named command is unavailable, or suggests a similarly spelled one.
 func (s Set) hint(name string) string {
 	switch name {
@@ -85,13 +107,16 @@ func (s Set) hint(name string) string {
 	case "license", "namespace", "partition":
 		return ": it belongs to Consul Enterprise"
 	}
+	if meant := synonyms[name]; s[meant] != nil {
+		return fmt.Sprintf("; the nearest is %q", meant)
+	}
 	parent, last := "", name
 	if i := strings.LastIndexByte(name, ' '); i >= 0 {
 		parent, last = name[:i+1], name[i+1:]
 	}
 	var siblings []string
 	for _, known := range slices.Sorted(maps.Keys(s)) {
-		if rest, ok := strings.CutPrefix(known, parent); ok {
+		if rest, ok := strings.CutPrefix(known, parent); ok && !slices.Contains(hiddenCommands, known) {
 			siblings = append(siblings, rest)
 		}
 	}
