@@ -208,7 +208,7 @@ func TestExplain(t *testing.T) {
 		t.Error(v)
 	}
 	if e.Kind != "service" || e.Label != "web" || e.Tag != "blue" || e.Datacenter != "dc1" || e.By != "zone" || e.Status != "NOERROR" ||
-		len(e.Views) != 1 || e.Views[0].Index != 7 || e.Views[0].Source != "the own state of this server" || !strings.Contains(e.Answer, "10.0.0.1") {
+		len(e.Views) != 1 || e.Views[0].Index != 7 || e.Views[0].Source != "this server's catalog" || !strings.Contains(e.Answer, "10.0.0.1") {
 		t.Errorf("explanation = %+v, want the service web with tag blue, answered by the zone from the server's own state at index 7", e)
 	}
 	v = verdicts(explain("web.service.consul", "A"))

@@ -138,7 +138,7 @@ func (l *Local) state(datacenter string, session uint64) (State, error) {
 		return State{}, fault.Newf(fault.NotFound,
 			"no datacenter %q is known here: \"consul catalog datacenters\" lists the known ones", datacenter)
 	}
-	st := State{Index: l.dir.Index(), Age: l.age(), From: "the own state of this server"}
+	st := State{Index: l.dir.Index(), Age: l.age(), From: "this server's catalog"}
 	if st.Stale = st.Age > l.staleAfter; !st.Stale {
 		st.Session = session
 	}

@@ -145,7 +145,7 @@ func outcomesAt(c *steer.Choice, reasons []steer.Reason, at *steer.Target) map[*
 		}
 		for _, i := range l.Instances {
 			o := out[i]
-			o.Level, o.Reason = c.Source(&l), "its level is not reached: nearer ones keep all traffic"
+			o.Level, o.Reason = c.Source(&l), "nearer instances serve all lookups"
 			if l.Share > 0 {
 				o.Reason = "its weight is 0" // Outcomes replaces this reason if the instance has a traffic share
 			}

@@ -73,7 +73,7 @@ used, with its age and source; and the answer as dig prints it. The type is A by
 The first lines give the verdict. With -datacenter, a name without one is resolved there.
 
 For a name in one of your DNS zones it shows the records that match, and follows an ALIAS.
-That needs dns_zone:read. For each name of a chain of CNAME records it shows the zone, the
+That needs dns_zone:read. For each name of a chain of CNAME records it shows the DNS zone, the
 server that has answered, and the cache's part.
 
 For a name with a traffic policy or a drain it shows each step, and every instance's share
@@ -92,7 +92,7 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
     $ consul explain -top=20`).WithClient(true).WithResult()
 	most := c.Flags.Int("top", 0, "List this many of the most queried names.")
 	var assumed whatIf
-	c.Flags.StringVar(&assumed.Zone, "from-zone", "", "Explain for a client in this zone.")
+	c.Flags.StringVar(&assumed.Zone, "from-zone", "", "Explain for a client in this availability zone (locality.zone).")
 	c.Flags.StringVar(&assumed.Region, "from-region", "",
 		"Explain for a client in this region; with -from-zone, the default is the agent's.")
 	c.Flags.StringVar(&assumed.Client, "from-addr", "", "Explain for the client with this IP address, by its client network and Sticky.")
@@ -181,7 +181,7 @@ func printVerdict(c *command.Command, e *explanation) {
 func printExplanation(c *command.Command, e *explanation) {
 	rows := [][]string{
 		{"Kind", e.Kind}, {"Datacenter", e.Datacenter}, {"Asks for", e.Label}, {"Tag", e.Tag}, {"ID", e.ID}, {"Port", e.PortName},
-		{"Answered by", e.By},
+		{"Answered by", answeredBy(e.By)},
 	}
 	for _, r := range slices.Concat(recordFacts(e), rows, steeringFacts(e)) {
 		if r[1] != "" {
@@ -191,7 +191,7 @@ func printExplanation(c *command.Command, e *explanation) {
 	printSteps(c, e.Steps)
 	if len(e.Views) > 0 {
 		c.Say("")
-		table := [][]string{{"View", "Datacenter", "Name", "Index", "Stale", "Age", "Source"}}
+		table := [][]string{{"Data used", "Datacenter", "Name", "Index", "Stale", "Age", "Source"}}
 		for _, v := range e.Views {
 			table = append(table,
 				[]string{v.Kind, v.Datacenter, v.Name, fmt.Sprint(v.Index), fmt.Sprint(v.Stale),
@@ -238,10 +238,10 @@ func recordFacts(e *explanation) (rows [][]string) {
 func printSelection(c *command.Command, e *explanation) {
 	if len(e.Targets) > 0 {
 		c.Say("")
-		table := [][]string{{"Used", "Datacenter", "Service", "Subset", "State", "Healthy", "Reason"}}
+		table := [][]string{{"Used", "Datacenter", "Service", "Subset", "Data", "Healthy", "Reason"}}
 		for _, t := range e.Targets {
 			table = append(table,
-				[]string{yesOrNo(t.Used), t.Datacenter, t.Service, cmp.Or(t.Subset, "-"), t.State, fmt.Sprint(t.Healthy), t.Why})
+				[]string{yesOrNo(t.Used), t.Datacenter, t.Service, cmp.Or(t.Subset, "-"), freshness(t.State), fmt.Sprint(t.Healthy), t.Why})
 		}
 		c.Table(table)
 	}
@@ -253,6 +253,22 @@ func printSelection(c *command.Command, e *explanation) {
 		}
 		c.Table(table)
 	}
+}
+
+// answeredBy describes the source of an answer. The API says "zone" for all names that the agent is authoritative for.
+func answeredBy(source string) string {
+	if source == "zone" {
+		return "this agent"
+	}
+	return source
+}
+
+// freshness describes the state of the agent's data on a target.
+func freshness(state string) string {
+	if state == "current" {
+		return "up to date"
+	}
+	return state
 }
 
 func yesOrNo(yes bool) string {

@@ -138,31 +138,32 @@ func TestSteeredOutput(t *testing.T) {
 Kind         service
 Datacenter   dc1
 Asks for     web
-Answered by  zone
+Answered by  this agent
 Policy       Weighted Prefer=zone SpillBelow=100 Split
-Client       node n1, zone a, region none
+Client       node n1, availability zone a, region none
 Drain        d1: zone c (dc1) until 2200-01-02T03:00:00Z: power\nwork
 
-View     Datacenter  Name  Index  Stale  Age  Source
-service  dc1         web   7      false  0ms  the own state of this server
-service  dc2         web   7      false  0ms  the own state of this server
+Data used  Datacenter  Name  Index  Stale  Age  Source
+service    dc1         web   7      false  0ms  this server's catalog
+service    dc2         web   7      false  0ms  this server's catalog
 
 Leg  Weight  Share  Reason
 1    90%     90%    it gets what its weight says
 2    10%     10%    it gets what its weight says
 
-Leg  Target      State    Level       Healthy  Keeps  Share  Reason
-1    web in dc1  current  zone        1 of 2   50%    45%    it has healthy instances
-                          datacenter  2 of 2   100%   45%
-2    web in dc2  current  datacenter  1 of 1   100%   10%    it has healthy instances
+Leg  Target      Data        Distance    Healthy  Serves  Share  Reason
+1    web in dc1  up to date  zone        1 of 2   50%     45%    it has healthy instances
+                             datacenter  2 of 2   100%    45%
+2    web in dc2  up to date  datacenter  1 of 1   100%    10%    it has healthy instances
+Lookups try the shortest distance first. A row serves a part of the lookups that reach it, and passes on the rest.
 
-Given  Share  Datacenter  Zone  Node  ID   Address      Level       Reason
-no     45%    dc1         a     n1    web  10.1.0.1:80  zone        it is healthy; other lookups get it
-yes    45%    dc1         b     n3    web  10.1.0.3:80  datacenter  it is healthy
-no     10%    dc2         a     n1    web  10.2.0.1:80  datacenter  it is healthy; other lookups get it
-no     -      dc1         a     n2    web  10.1.0.2:80  -           check "http" is critical
-no     -      dc1         b     n4    web  10.1.0.4:80  datacenter  its weight is 0
-no     -      dc1         c     n5    web  10.1.0.5:80  -           it is drained by d1
+Given  Share  Datacenter  Availability zone  Node  ID   Address      Distance    Reason
+no     45%    dc1         a                  n1    web  10.1.0.1:80  zone        it is healthy; other lookups get it
+yes    45%    dc1         b                  n3    web  10.1.0.3:80  datacenter  it is healthy
+no     10%    dc2         a                  n1    web  10.2.0.1:80  datacenter  it is healthy; other lookups get it
+no     -      dc1         a                  n2    web  10.1.0.2:80  -           check "http" is critical
+no     -      dc1         b                  n4    web  10.1.0.4:80  datacenter  its weight is 0
+no     -      dc1         c                  n5    web  10.1.0.5:80  -           it is drained by d1
 `
 	addr := agent(t, nil)
 	first, _ := run(addr, "", "web.service.consul")
@@ -183,8 +184,8 @@ func TestAssumptions(t *testing.T) {
 		code               int
 		want               []string // a leading ! negates
 	}{
-		{args: "-from-zone=b web.service.consul", want: []string{"node none, zone b", "90% dc1 b n3", "n1 web 10.1.0.1:80 datacenter its level is not reached"}},
-		{args: "-from-addr=192.0.2.7 web.service.consul", want: []string{"node none, zone b", "90% dc1 b n3"}},
+		{args: "-from-zone=b web.service.consul", want: []string{"node none, availability zone b", "90% dc1 b n3", "n1 web 10.1.0.1:80 datacenter nearer instances serve"}},
+		{args: "-from-addr=192.0.2.7 web.service.consul", want: []string{"node none, availability zone b", "90% dc1 b n3"}},
 		{args: "-from-addr=nowhere web.service.consul", code: 1, want: []string{"must be an IP address"}},
 		{args: "-from-zone=b web db", code: 1, want: []string{"need a DNS name"}},
 		{args: "-from-zone=b n1.node.consul", want: []string{"only for the name of a service"}},
@@ -245,7 +246,7 @@ func TestExplanationShowsOnlyWhatTheTokenMayRead(t *testing.T) {
 		leg          string
 		want, absent string
 	}{
-		{web + nodes + db, `Service = "db"`, "db in dc1 current", "your token"},
+		{web + nodes + db, `Service = "db"`, "db in dc1 up to date", "your token"},
 		{web + nodes, `Service = "db"`, "your token needs", " db "},
 		{web + nodes + db, `Service = "db", ServiceSubset = "v9"`, "has no subset", "your token"},
 		{web + nodes, `Service = "db", ServiceSubset = "v9"`, "your token needs", "subset"},

@@ -27,7 +27,7 @@ func steeringFacts(e *explanation) (rows [][]string) {
 		rows = append(rows, []string{"Policy", text})
 		if p.Prefer != "" && len(a.Legs) > 0 {
 			at := a.Client.Locality
-			rows = append(rows, []string{"Client", fmt.Sprintf("node %s, zone %s, region %s",
+			rows = append(rows, []string{"Client", fmt.Sprintf("node %s, availability zone %s, region %s",
 				cmp.Or(a.Client.Node, "none"), cmp.Or(at.Zone, "none"), cmp.Or(at.Region, "none"))})
 		}
 	}
@@ -81,7 +81,7 @@ func describePolicy(p *catalog.Policy) string {
 // printShares prints how a name's traffic is divided among the parts of a split (legs), the locality levels and the instances.
 func printShares(c *command.Command, e *explanation) {
 	legs := [][]string{{"Leg", "Weight", "Share", "Reason"}}
-	levels := [][]string{{"Leg", "Target", "State", "Level", "Healthy", "Keeps", "Share", "Reason"}}
+	levels := [][]string{{"Leg", "Target", "Data", "Distance", "Healthy", "Serves", "Share", "Reason"}}
 	for n, leg := range e.Steering.Legs {
 		number := strconv.Itoa(n + 1)
 		legs = append(legs, []string{number, percent(leg.Weight), percent(leg.Share), leg.Why})
@@ -99,10 +99,11 @@ func printShares(c *command.Command, e *explanation) {
 	}
 	c.Say("")
 	c.Table(levels)
+	c.Say("Lookups try the shortest distance first. A row serves a part of the lookups that reach it, and passes on the rest.")
 	if len(e.Instances) == 0 {
 		return
 	}
-	table := [][]string{{"Given", "Share", "Datacenter", "Zone", "Node", "ID", "Address", "Level", "Reason"}}
+	table := [][]string{{"Given", "Share", "Datacenter", "Availability zone", "Node", "ID", "Address", "Distance", "Reason"}}
 	for _, i := range e.Instances {
 		share := "-"
 		if i.Share > 0 {
@@ -117,7 +118,7 @@ func printShares(c *command.Command, e *explanation) {
 
 // levelRows returns a table row for each locality level of a target. Only the first row shows the target's name.
 func levelRows(leg string, t *steer.TargetAccount) (rows [][]string) {
-	name, state, why := targetName(t.Service, t.Subset, t.Datacenter), t.State, t.Why
+	name, state, why := targetName(t.Service, t.Subset, t.Datacenter), freshness(t.State), t.Why
 	if len(t.Levels) == 0 {
 		return [][]string{{leg, name, state, "-", strconv.Itoa(t.Healthy), "-", percent(0), why}}
 	}
