@@ -18,7 +18,7 @@ func TestMigrateNamesWhatItLeavesOut(t *testing.T) {
 		s.put("/v1/drain", `{"Zone":"a","For":"1h"}`)
 	}
 	entries := []string{
-		`dns-zones "corp.example`, `tsig-keys "dhcp`, `traffic-policies "web"`, `blocked-tokens "` + accessor, `drains "zone a"`,
+		`dns-zones "corp.example`, `tsig-keys "dhcp`, `traffic-policies "web"`, `blocked-tokens "` + accessor, `drains "availability zone a"`,
 	}
 	want := func(word string, code int, entries []string, flags ...string) {
 		t.Helper()

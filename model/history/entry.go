@@ -95,8 +95,8 @@ func (e Entry) Subject() string {
 	switch e.Kind {
 	case Config:
 		return e.Object + " " + e.Name
-	case Record:
-		return "zone " + e.Name
+	case Zone, Record:
+		return "DNS zone " + cmp.Or(e.Name, e.Object)
 	case Token:
 		return fmt.Sprintf("token %q (%s)", e.Name, e.Object)
 	}

@@ -138,19 +138,19 @@ func TestUndoEachKind(t *testing.T) {
 		step("service-intentions web: deleted with Sources", func() {
 			servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: write.Target, Kind: "service-intentions", Name: "web"})
 		})
-		step("zone keys.example: created", func() { s.zone(nil, "set a.keys.example A 10.0.0.1", "set@dc2 b.keys.example A 10.0.0.2") })
-		step("zone keys.example: a.keys.example A, a.keys.example CNAME changed", func() {
+		step("DNS zone keys.example: created", func() { s.zone(nil, "set a.keys.example A 10.0.0.1", "set@dc2 b.keys.example A 10.0.0.2") })
+		step("DNS zone keys.example: a.keys.example A, a.keys.example CNAME changed", func() {
 			s.zone(nil, "delete a.keys.example", "set a.keys.example CNAME b.keys.example")
 		})
-		step("zone keys.example: keys.example NS changed", func() { s.zone(nil, "set keys.example NS ns.other.example") })
-		step("zone keys.example: FallThrough changed", func() { s.zone(&dnszone.Settings{FallThrough: true}) })
-		step("zone keys.example: deleted", s.deleteZone)
-		step("zone keys.example: created", func() { s.zone(&dnszone.Settings{Forward: dnszone.Forward{Servers: []string{"127.0.0.9"}}}) })
-		step("zone keys.example: deleted", s.deleteZone)
-		step("zone keys.example: created", func() {
+		step("DNS zone keys.example: keys.example NS changed", func() { s.zone(nil, "set keys.example NS ns.other.example") })
+		step("DNS zone keys.example: FallThrough changed", func() { s.zone(&dnszone.Settings{FallThrough: true}) })
+		step("DNS zone keys.example: deleted", s.deleteZone)
+		step("DNS zone keys.example: created", func() { s.zone(&dnszone.Settings{Forward: dnszone.Forward{Servers: []string{"127.0.0.9"}}}) })
+		step("DNS zone keys.example: deleted", s.deleteZone)
+		step("DNS zone keys.example: created", func() {
 			s.zone(&dnszone.Settings{Source: dnszone.Source{Primaries: []string{"127.0.0.9"}, Key: "gone"}})
 		})
-		step("zone keys.example: deleted", s.deleteZone)
+		step("DNS zone keys.example: deleted", s.deleteZone)
 		step("query a: created", func() { id = s.query(rpc.QueryCreate, query.Query{Name: "a"}) })
 		step("query b: Name changed", func() { s.query(rpc.QueryUpdate, query.Query{ID: id, Name: "b"}) })
 		step("query b: deleted", func() { s.query(rpc.QueryDelete, query.Query{ID: id}) })

@@ -28,7 +28,7 @@ type result struct {
 }
 
 func startCommand(a *command.App) *command.Command {
-	c := a.New("consul drain [options]", "Takes a zone, nodes or a datacenter out of the answers",
+	c := a.New("consul drain [options]", "Takes nodes, an availability zone or a datacenter out of the answers",
 		`Takes instances out of DNS, prepared queries, the mesh and the steered port for a limited time.
 Programs that read port 8500 do not follow it. It needs operator:write.
 
@@ -40,7 +40,7 @@ are drained, DNS keeps returning them.
     $ consul drain -datacenter=dc2 -service=web -for=1h -dry-run`).WithClient(false)
 	var o catalog.DrainOrder
 	var dc, lasts string
-	c.Flags.StringVar(&o.Zone, "zone", "", "Drain the instances in this zone.")
+	c.Flags.StringVar(&o.Zone, "zone", "", "Drain the instances in this availability zone (locality.zone).")
 	c.Flags.StringVar(&o.Node, "node", "", "Drain the instances on this node.")
 	c.Flags.Var((*command.Map)(&o.NodeMeta), "node-meta",
 		"Drain the nodes with this metadata, as key=value. If it is repeated, a node must have all pairs.")

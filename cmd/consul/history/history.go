@@ -22,7 +22,7 @@ A token sees the changes of what it may read, and needs acl:read to see who made
     $ consul history 8812
     $ consul undo 8812`).WithClient(true)
 	since := c.LongDuration("since", 0, "List only the changes within this time, such as 1h or 7d. Default: all that are kept.")
-	kind := c.Flags.String("kind", "", "List only one kind: config, zone, record, query, drain, policy, role, token or tsig-key.")
+	kind := c.Flags.String("kind", "", "List only one kind: config, zone (DNS), record, query, drain, policy, role, token or tsig-key.")
 	name := c.Flags.String("name", "", "List only the objects and records whose name contains this text.")
 	limit := c.Flags.Int("limit", 50, "List at most this many changes.")
 	asJSON := c.JSONFormat()

@@ -28,7 +28,7 @@ write, and is refused if the object has changed since. The undo is itself in the
     $ consul undo -dry-run 8812
     $ consul undo 8812
 
-With -zone and -since, it takes back the changes to the zone's records in one write: those
+With -zone and -since, it takes back the changes to a DNS zone's records in one write: those
 of one token, of one TSIG key, or else of every author. It skips and lists the records that
 somebody else has changed since. Choosing another author than yourself needs acl:read.
 

@@ -105,14 +105,14 @@ func requestUndo(c *command.Command, dc, zone string, parameters url.Values, dry
 	case err == nil:
 		return effect, nil
 	case fault.OldPeerLacksZoneUndo(err):
-		return effect, command.Failure("Error undoing the changes to zone %s: the agent runs a release before 0.5.0; upgrade it and the "+
+		return effect, command.Failure("Error undoing the changes to DNS zone %s: the agent runs a release before 0.5.0; upgrade it and the "+
 			"servers first", zone)
 	}
-	return effect, command.Failure("Error undoing the changes to zone %s: %s", zone, err)
+	return effect, command.Failure("Error undoing the changes to DNS zone %s: %s", zone, err)
 }
 
 func showRecords(say func(string, ...any), u *history.ZoneUndo) {
-	say("Matching changes to zone %s since %s: %d", u.Zone, when(u.Since), u.Changes)
+	say("Matching changes to DNS zone %s since %s: %d", u.Zone, when(u.Since), u.Changes)
 	if u.Written > 0 {
 		say(undoHeading)
 		showDifferences(say, u.Differences, u.Omitted)

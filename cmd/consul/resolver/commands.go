@@ -18,7 +18,7 @@ func Commands() command.Set {
 				`Connects the machine's resolver to the package's agent, or disconnects it. The subcommands
 need root. See docs/guides/forwarding.md.`)
 		},
-		"resolver on": newCommand("on", "Makes this machine resolve the agent's names and zones", (*Machine).On,
+		"resolver on": newCommand("on", "Makes this machine resolve the agent's names and DNS zones", (*Machine).On,
 			`With systemd-resolved, it adds the link consul-dns and starts the unit consul-resolver. With
 a plain /etc/resolv.conf, it adds the agent as the first name server, and restarts the agent.
 It prints each change. It then looks up a private and an outside name, and undoes the

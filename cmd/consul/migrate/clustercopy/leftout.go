@@ -21,9 +21,9 @@ type ownKind struct {
 }
 
 func ownKinds() []ownKind {
-	const restore = "save a snapshot of the source, and run here: consul snapshot restore -other-cluster -only="
+	const restore = "save a snapshot of the source, and run here: consul snapshot restore -other-cluster -only=dns-zones FILE"
 	return []ownKind{
-		{zonesKind, "/v1/dns/zones", "", restore + zonesKind},
+		{zonesKind, "/v1/dns/zones", "", restore},
 		{"tsig-keys", "/v1/dns/keys", "", "create it with \"consul dns key create\", and give its clients the new secret"},
 		{"traffic-policies", "/v1/config/" + configentry.KindTrafficPolicy, configEntries().Name, "write it with \"consul config write\""},
 		{"client-networks", "/v1/config/" + configentry.KindClientNetworks, configEntries().Name, "write it with \"consul config write\""},
@@ -110,7 +110,7 @@ func (d drainScope) String() string {
 		parts = append(parts, "service "+d.Service)
 	}
 	if d.Zone != "" {
-		parts = append(parts, "zone "+d.Zone)
+		parts = append(parts, "availability zone "+d.Zone)
 	}
 	for _, key := range slices.Sorted(maps.Keys(d.NodeMeta)) {
 		parts = append(parts, key+"="+d.NodeMeta[key])
