@@ -126,7 +126,7 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 		case primary == "":
 			members[m.Name] = "did not report a key; try again, " + absent(m)
 		case primary == key || (!p.EncryptsWith(key) && !p.EncryptsWith(primary)):
-			members[m.Name] = `encrypts with another key; repeat "consul keyring -install" and "-use" with the new key`
+			members[m.Name] = `encrypts with another key; repeat "consul keyring -install=KEY" and "-use=KEY" with the new key`
 		}
 	}
 	if len(members) == 0 {

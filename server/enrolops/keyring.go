@@ -153,11 +153,11 @@ func (s *Ops) changeKeys(ctx context.Context, in *rpc.KeyringRequest) error {
 	case in.Op == rpc.KeyringInstall:
 		keys = append(keys, key)
 	case in.Op == rpc.KeyringUse && !installed:
-		return fault.Newf(fault.Conflict, `Requested key is not in the keyring: run "consul keyring -install" first`)
+		return fault.Newf(fault.Conflict, `Requested key is not in the keyring: run "consul keyring -install=KEY" first`)
 	case in.Op == rpc.KeyringUse:
 		keys = slices.Insert(keys, 0, key)
 	case key == k.Keys[0]:
-		return fault.Newf(fault.Conflict, `Removing the primary key is not allowed: run "consul keyring -use" with another key first`)
+		return fault.Newf(fault.Conflict, `Removing the primary key is not allowed: run "consul keyring -use=KEY" with another key first`)
 	}
 	if in.Op != rpc.KeyringInstall {
 		if names := s.lagging(ctx, id); len(names) > 0 {

@@ -125,7 +125,7 @@ func (s *Ops) AwaitStored(ctx context.Context) {
 		_ = ws.WatchCtx(wait) // fails only when wait is done
 	}
 	if ctx.Err() == nil {
-		s.Log.Warn(`this snapshot lacks the enrolment records, which "consul init -restore" needs; save another one when an enrolled server leads`)
+		s.Log.Warn(`this snapshot lacks the enrolment records, which "consul init -restore=FILE" needs; save another one when an enrolled server leads`)
 	}
 }
 

@@ -123,7 +123,7 @@ func (u *undoWriter) write(ctx context.Context) error {
 	switch {
 	case !u.r.Versioned():
 		return fault.Newf(fault.Conflict, "the history keeps no version of %s, because it has a secret or the change was too large: "+
-			`write it again, or use "consul snapshot restore -only"`, u.Effect.Subject())
+			`write it again, or use "consul snapshot restore -only=KIND FILE"`, u.Effect.Subject())
 	case !u.r.Local && !u.IsPrimary():
 		return fault.Newf(fault.Conflict, `datacenter %s has only a copy of %s: undo the change that "consul history" lists in the primary, %s`,
 			u.Config.Datacenter, u.Effect.Subject(), u.Primary())

@@ -142,7 +142,7 @@ func combine(v *authz.Filter, z *dnszone.Zone, net history.Net, refused map[dnsz
 func (u *undoWriter) noteGaps(net history.Net) {
 	if !net.LostUntil.IsZero() {
 		u.note(`The history is incomplete: it may lack changes up to %s, or their authors. To get those records back, `+
-			`use "consul snapshot restore -only".`, net.LostUntil.Format(time.RFC3339))
+			`use "consul snapshot restore -only=dns-zones FILE".`, net.LostUntil.Format(time.RFC3339))
 	}
 	if slices.ContainsFunc(net.Selected, func(r *history.Revision) bool { return r.Kind == history.Zone }) {
 		u.note(`The zone itself was also created, deleted or configured. That is not undone; "consul history -kind=zone" lists it.`)

@@ -151,7 +151,7 @@ func (f *worker) ask(ctx context.Context, z *dnszone.Zone) (*pendingTransfer, er
 	source := z.Settings.Source
 	key := f.deps.Key(source.Key)
 	if source.Key != "" && key == nil {
-		return nil, fmt.Errorf(`its TSIG key %s does not exist: give it with "consul dns zone update -key-file"`, dnszone.Display(source.Key))
+		return nil, fmt.Errorf(`its TSIG key %s does not exist: give it with "consul dns zone update -key-file=FILE ZONE"`, dnszone.Display(source.Key))
 	}
 	// last is the position of the primary that supplied the current version, or -1 if that primary is no longer listed. In that
 	// case the records may differ even if the serials match.

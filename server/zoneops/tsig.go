@@ -107,7 +107,7 @@ func (s *Ops) deleteKey(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGRepl
 		}
 	}
 	if s.zoneWithSourceKey(name) != nil {
-		out.Warnings.Addf(`a secondary zone is copied with this key: give it another one with "consul dns zone update -key-file"`)
+		out.Warnings.Addf(`a secondary zone is copied with this key: give it another one with "consul dns zone update -key-file=FILE ZONE"`)
 	}
 	return out, nil
 }

@@ -35,7 +35,7 @@ It needs a global token with acl:write and operator:write. See docs/guides/enrol
 		for _, warning := range out.Warnings {
 			c.Say("Warning: %s.", warning)
 		}
-		c.Say(`Save a snapshot in each datacenter now, because "consul init -restore" needs one with the new root.`)
+		c.Say(`Save a snapshot in each datacenter now, because "consul init -restore=FILE" needs one with the new root.`)
 		return nil
 	})
 }

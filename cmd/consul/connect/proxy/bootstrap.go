@@ -28,7 +28,8 @@ func envoyCommand(a *command.App) *command.Command {
 	c := a.New("consul connect envoy [options]", "Prepares the built-in proxy for a sidecar of Nomad",
 		`There is no Envoy. Nomad runs this command with -bootstrap before it starts a sidecar. If the
 agent has connect.nomad_sidecars = true, the command prints the file from which
-"consul connect proxy -bootstrap-file" starts. The file holds no token. See docs/guides/nomad.md.`).WithClient(false)
+"consul connect proxy -bootstrap-file=FILE" starts. The file holds no token.
+See docs/guides/nomad.md.`).WithClient(false)
 	var b bootstrap
 	prints := c.Flags.Bool("bootstrap", false, "Print the file. This flag is required.")
 	c.Flags.StringVar(&b.ProxyID, "proxy-id", "", "ID of a sidecar that Nomad has registered.")
