@@ -159,9 +159,14 @@ func linkCauses(all []Finding) {
 		found = append(found, condition.Condition{Problem: f.problem})
 	}
 	for i := range all {
-		all[i].Cause = found.CauseOf(all[i].problem)
+		if cause := found.CauseOf(all[i].problem); cause != "" {
+			all[i].Cause, all[i].Next = cause, RepairFirst(cause)
+		}
 	}
 }
+
+// RepairFirst returns the remedy of a consequence, whose own remedy would lead away from the cause.
+func RepairFirst(cause condition.Code) string { return "first repair the cause: " + string(cause) }
 
 // remoteName returns the value of -datacenter for the commands in remedies, which is empty for the agent's own datacenter.
 func (r *reportBuilder) remoteName() string {

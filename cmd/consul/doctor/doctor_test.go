@@ -287,7 +287,7 @@ func TestPlantedFaults(t *testing.T) {
 		"no inodes": {func(w *ward) {
 			w.m.room = func(string) (room, error) { return room{bytes: 5 << 40, files: 3}, nil }
 		}, "data", Fault, "free inodes for 3 files", "df -i"},
-		"an empty mark":      {func(w *ward) { w.write(w.dir+"/raft/mark", "") }, "data", Fault, "raft/mark is empty", "consul agent -restore"},
+		"an empty mark":      {func(w *ward) { w.write(w.dir+"/raft/mark", "") }, "data", Fault, "raft/mark is empty", "only if this is the only server, start it from a backup"},
 		"interrupted writes": {func(w *ward) { w.write(w.dir+"/.node-id.tmp-17", "") }, "data", Advice, "1 temporary files", "-delete"},
 		"no data directory":  {func(w *ward) { w.dir += "/a/b" }, "data", Fault, "neither", "install -d"},
 		"an old certificate": {func(w *ward) {
@@ -297,7 +297,7 @@ func TestPlantedFaults(t *testing.T) {
 			w.config = w.certificate("dc1", time.Now().Add(100*time.Hour))
 		}, "certificates", Advice, "in 4 days", "consul tls cert create"},
 		"a foreign certificate": {func(w *ward) { w.config = w.certificate("dc9", time.Now().Add(5000*time.Hour)) },
-			"certificates", Fault, "is not valid for the name server.dc1.consul", "-server -dc dc1"},
+			"certificates", Fault, "is not valid for the name server.dc1.consul", "-server -dc=dc1"},
 		"a certificate that is gone": {func(w *ward) {
 			w.config = `tls { internal_rpc { ca_file = "/nonexistent/ca.pem" } }`
 		}, "certificates", Fault, "/nonexistent/ca.pem", "consul tls ca create"},
@@ -386,10 +386,10 @@ func TestPretty(t *testing.T) {
 		t.Errorf("exit %d, %q", code, errs)
 	}
 	for _, want := range []string{
-		"ok      ports: 8 are free\n", "advice  joining: retry_join is empty",
+		"ok      ports: 8 of the agent's ports are free\n", "advice  joining: retry_join is empty",
 		"advice  clock: the clock is not synchronised",
 		"fault   data: " + w.dir + " can be changed by other users (mode 0777)\n        -> chmod 700 " + w.dir + "\n",
-		" 1 faults\n",
+		" 1 fault\n",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is not in\n%s", want, out)

@@ -50,7 +50,7 @@ func TestClusterStates(t *testing.T) {
 		"a full disk": {func(w *ward) {
 			leaderless(w, `["10.0.0.5:8300"]`, server("n1", "a", 1))
 			w.m.room = func(string) (room, error) { return room{files: 1 << 20}, nil }
-		}, `fault leader: none; 1 of 1 servers .* -> this server's disk is full.*\nfault data: .*\n`},
+		}, `fault leader: none; 1 of 1 servers .* -> first repair the cause: disk-full\nfault data: .*\n`},
 		"one server of three started": {func(w *ward) {
 			leaderless(w, `[]`, server("n1", "", 1))
 			w.agent["/v1/agent/self"] = alone
@@ -63,21 +63,21 @@ func TestClusterStates(t *testing.T) {
 		"servers without data wait for a lost one": {func(w *ward) {
 			leaderless(w, `[]`, server("n1", "", 1)+","+server("n2", "", 1))
 			enrolled(w, `"Awaited":{"Waiting":["n1","n2"],"Missing":["n3"]}`)
-		}, `fault leader: .* -> see "bootstrap" below\nfault bootstrap: .*wait for n3 .*bootstrap_expect = 2.*consul revoke n3.*\n`},
+		}, `fault leader: .* -> first repair the cause: bootstrap-waits\nfault bootstrap: .*wait for n3 .*bootstrap_expect = 2.*consul revoke n3.*\n`},
 		"the clock is far behind": {func(w *ward) {
 			w.agent["/v1/agent/self"] = alone
 			delete(w.agent, "/v1/status/leader")
 			enrolled(w, `"Clock":{"Starts":"9000-01-01T00:00:00Z"}`)
-		}, `fault leader: .* -> a wrong clock .*\nfault clock: .*not valid yet: it starts at 9000-01-01.* -> .*timedatectl.*\n`},
+		}, `fault leader: .* -> first repair the cause: certificate-not-yet-valid\nfault clock: .*not valid yet: it starts at 9000-01-01.* -> .*timedatectl.*\n`},
 		"the server was put back": {func(w *ward) {
 			w.agent["/v1/agent/self"] = alone
 			delete(w.agent, "/v1/status/leader")
 			enrolled(w, `"OlderServer":"s1"`)
-		}, `fault leader: .* -> a server's disk seems .*\nfault enrolment: server s1 has older gossip keys .*\n`},
+		}, `fault leader: .* -> first repair the cause: server-put-back\nfault enrolment: server s1 has older gossip keys .*\n`},
 		"an election": {func(w *ward) { later(w, "/v1/status/leader", `""`) }, ``},
 		"two clusters": {func(w *ward) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "b", 1) + "," + server("n3", "a", 1) + "]"
-		}, `fault cluster: .*{n1, n3} and {n2} -> .*empty data directory.*cluster.md\n`},
+		}, `fault cluster: .*{n1, n3} and {n2} -> .*save a snapshot.*cluster.md\n`},
 		"another gossip key": {func(w *ward) {
 			w.agent["/v1/agent/self"] = alone
 			delete(w.agent, "/v1/status/leader")

@@ -15,7 +15,7 @@ import (
 )
 
 func TestMassFailure(t *testing.T) {
-	for mass, want := range map[string]string{"true": "[{checks fault a mass failure affects web: refused LastResort}]", "false": "[]"} {
+	for mass, want := range map[string]string{"true": "[{checks fault a mass failure affects web: refused LastResort many-checks-fail }]", "false": "[]"} {
 		commandtest.Answering(t, map[string]string{
 			situation.Path: `{"Findings": [{"Topic": "checks", "Subject": "web", "Text": "refused", "Next": "LastResort", "Mass": ` + mass + `}]}`,
 		})
@@ -24,6 +24,7 @@ func TestMassFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := &checker{client: client, hasLeader: true}
+		p.answers = true
 		if p.situation(t.Context()); fmt.Sprint(findings(p.found)) != want {
 			t.Errorf("got %v, want %s", findings(p.found), want)
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/httpapi/situation"
 	"consul.internal/model/condition"
 )
 
@@ -35,7 +36,11 @@ func findings(all condition.List) (out []Finding) {
 		} else if c.Severity == condition.OK {
 			level = OK
 		}
-		out = append(out, Finding{c.Topic, level, c.Text, c.Next(), c.Code, all.CauseOf(c.Problem)})
+		f := Finding{c.Topic, level, c.Text, c.Next(), c.Code, all.CauseOf(c.Problem)}
+		if f.Cause != "" {
+			f.Remedy = situation.RepairFirst(f.Cause)
+		}
+		out = append(out, f)
 	}
 	return out
 }

@@ -17,7 +17,7 @@ func TestWaitingEntries(t *testing.T) {
 	}
 	p := &checker{client: client, hasLeader: true}
 	p.waitingEntries(t.Context())
-	const command = "consul config read -kind service-splitter -name web | consul config write -"
+	const command = "consul config read -kind=service-splitter -name=web | consul config write -"
 	if len(p.found) != 1 || !strings.HasSuffix(findings(p.found)[0].Remedy, command) {
 		t.Errorf("waitingEntries found %v, want one finding with the remedy %q", findings(p.found), command)
 	}

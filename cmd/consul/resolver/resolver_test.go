@@ -239,7 +239,7 @@ func TestCheckFindsFaults(t *testing.T) {
 		"options rotate":                  {files{resolvConf: upstreamLine}, files{resolvConf: ownLines + upstreamLine + "options rotate\n"}},
 		"to or from systemd-resolved":     {files{resolvConf: upstreamLine}, files{resolvConf: stubLine}},
 		"no route for a.org":              {files{resolvConf: stubLine}, files{routing.ListingFile(dataDir): `{"Zones":[{"Name":"a.org"}]}`}},
-		"all names of the zone b.org": {
+		"all names of the DNS zone b.org": {
 			files{resolvConf: stubLine}, files{routing.ListingFile(dataDir): `{"Zones":[{"Name":"b.org","FallThrough":true}]}`}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
