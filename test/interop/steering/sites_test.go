@@ -46,6 +46,8 @@ func startSites(t *testing.T, n int) (sites []site) {
 	for i := 1; i <= n; i++ {
 		s := site{&harness.Agent{Addr: add(fmt.Sprintf("10.99.%d.1", i))}, &harness.Agent{Addr: add(fmt.Sprintf("10.99.%d.2", i))}}
 		flags := []string{fmt.Sprint("-datacenter=dc", i), "-data-dir=data", "-dns-port=53", `-hcl=primary_datacenter = "dc1"`}
+		// On a quick machine, the lookups of one name exceed response_rate_limit.
+		flags = append(flags, `-hcl=dns_config { limit_exempt = ["10.99.0.0/16"] }`)
 		s.server.Start(t, append(flags, "-server", "-bootstrap", "-node=server", "-retry-join-wan=10.99.1.1")...)
 		s.server.AwaitLeader(t)
 		s.client.Start(t, append(flags, "-node=client", "-retry-join="+s.server.Addr, `-hcl=locality { zone = "a" }`)...)
