@@ -7,17 +7,10 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
-)
 
-// hole stands for a value in the text of a message.
-const hole = "\x00"
-
-var (
-	formatVerb = regexp.MustCompile(`%[-+# 0]*(\[\d+\])?(\*|\d*)(\.(\*|\d*))?(\[\d+\])?[a-zA-Z%]`)
-	verbIndex  = regexp.MustCompile(`\[(\d+)\]`)
+	"consul.internal/test/printed"
 )
 
 // commandPattern matches a printed command: its name, and then flags, values and placeholders in capitals. The command ends at
@@ -33,7 +26,7 @@ func commandPattern(t *testing.T) *regexp.Regexp {
 	}
 	const word = `[^\s"` + "`" + `;,)]*`
 	flag, value := `-`+word+`|-[a-zA-Z-]+ [a-z]+\b`, `([A-Z0-9@<]|[a-z]+\+)`+word
-	next := `( (` + flag + `|` + value + `|` + word + hole + word + `))`
+	next := `( (` + flag + `|` + value + `|` + word + printed.Hole + word + `))`
 	// The second form is a flag that is appended to a command.
 	pattern := regexp.MustCompile(`\b(` + strings.Join(names, "|") + `)` + next + `+|^ -[a-z-]+=` + word + next + `*`)
 	pattern.Longest()
@@ -83,16 +76,16 @@ func TestUnquotedValues(t *testing.T) {
 // unquotedValues returns the values that a concatenation or a format puts into a command without the right quoting.
 func unquotedValues(file *ast.File, commands *regexp.Regexp) (found []ast.Expr) {
 	check := func(e ast.Expr, args []ast.Expr) {
-		text, values := template(e, args)
+		text, values := printed.Template(e, args)
 		if len(values) == 0 || !strings.Contains(text, " ") {
 			return
 		}
 		for _, span := range commands.FindAllStringIndex(text, -1) {
 			for at := span[0]; at < span[1]; at++ {
-				if text[at] != hole[0] {
+				if text[at] != printed.Hole[0] {
 					continue
 				}
-				value := values[strings.Count(text[:at], hole)]
+				value := values[strings.Count(text[:at], printed.Hole)]
 				if !isQuoted(value, text[span[0]:at]) && !slices.Contains(found, value) {
 					found = append(found, value)
 				}
@@ -132,41 +125,4 @@ func isQuoted(value ast.Expr, before string) bool {
 	last := words[len(words)-1]
 	ofFlag := !strings.HasSuffix(before, " ") || (strings.HasPrefix(last, "-") && !strings.Contains(last, "="))
 	return isName(pkg, "shell") && (name == "Args" || ofFlag)
-}
-
-// template returns the text of a concatenation, with a hole for each operand that is not a literal. If there are args, it also
-// takes the text as their format. Numbers need no quotes, so they appear as 0.
-func template(e ast.Expr, args []ast.Expr) (text string, values []ast.Expr) {
-	next := 0
-	fill := func(verb string) string {
-		if verb == "%%" {
-			return "%"
-		}
-		next += strings.Count(verb, "*")
-		if m := verbIndex.FindStringSubmatch(verb); m != nil {
-			index, _ := strconv.Atoi(m[1]) // the pattern has only digits
-			next = index - 1
-		}
-		if next++; next > len(args) || strings.HasSuffix(verb, "d") {
-			return "0"
-		}
-		values = append(values, args[next-1])
-		return hole
-	}
-	for _, part := range operands(e) {
-		if literal, ok := part.(*ast.BasicLit); ok && literal.Kind == token.STRING {
-			s, _ := strconv.Unquote(literal.Value) // the parser has checked it
-			text += formatVerb.ReplaceAllStringFunc(strings.ReplaceAll(s, hole, ""), fill)
-		} else {
-			text, values = text+hole, append(values, part)
-		}
-	}
-	return text, values
-}
-
-func operands(e ast.Expr) []ast.Expr {
-	if sum, ok := e.(*ast.BinaryExpr); ok && sum.Op == token.ADD {
-		return append(operands(sum.X), operands(sum.Y)...)
-	}
-	return []ast.Expr{e}
 }

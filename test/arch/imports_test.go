@@ -38,7 +38,7 @@ var (
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"test/aclmatrix", "test/conformance", "test/judge", "test/cluster", "test/memnet",
 			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest", "test/servertest",
-			"test/stubs", "test/lab"}, "they serve tests"},
+			"test/stubs", "test/lab", "test/printed"}, "they serve tests"},
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{
