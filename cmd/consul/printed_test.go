@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"consul.internal/cmd/consul/commandtest"
+	"consul.internal/model/condition"
 	"consul.internal/test/printed"
 )
 
@@ -138,6 +139,31 @@ func TestPrintedCommandsParse(t *testing.T) {
 	t.Logf("commands by type of file: %v", count)
 	if err != nil || count[".go"] < 500 || count[".html"] < 10 {
 		t.Errorf("the search has missed commands; its error is %v", err)
+	}
+}
+
+func TestRemediesParse(t *testing.T) {
+	count := 0
+	for _, p := range condition.All() {
+		for _, words := range slices.Concat(p.Remedy.Commands(), p.Final.Commands()) {
+			if words[0] == "sudo" {
+				words = words[1:]
+				if words[0] == "-u" {
+					words = words[2:]
+				}
+			}
+			if words[0] != "consul" {
+				continue
+			}
+			count++
+			if err := commandtest.Parse(commands(), words[1:]...); err != nil {
+				t.Errorf("the remedy of %s: %s: %v", p.Code, words, err)
+			}
+		}
+	}
+	t.Logf("the remedies contain %d consul commands", count)
+	if count < 50 {
+		t.Error("the test has missed commands")
 	}
 }
 
