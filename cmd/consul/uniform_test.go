@@ -132,7 +132,7 @@ func TestAllListsHaveJSON(t *testing.T) {
 	lists := regexp.MustCompile(`^(catalog .*|members|machines|explain|info|history|maint|keyring|operator .*get-config)$|` +
 		`\b(list|list-peers|blocks|status|state|check|match|get|trial|instances)$`)
 	for name := range runnable() {
-		if !lists.MatchString(name) {
+		if !lists.MatchString(name) || name == "resolver status" { // it looks at this machine, and asks no agent
 			continue
 		}
 		line := fmt.Sprintf("%s %s -format=json -http-addr=%s:8500 -token-file=%s", name, arguments[name], m.Addr, m.token)

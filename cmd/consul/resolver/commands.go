@@ -15,9 +15,10 @@ func Commands() command.Set {
 	return command.Set{
 		"resolver": func(a *command.App) *command.Command {
 			return a.Parent("consul resolver <subcommand>", "Makes this machine's programs resolve the agent's names",
-				`Connects the machine's resolver to the package's agent, or disconnects it. The subcommands
+				`Connects the machine's resolver to the package's agent, or disconnects it. Changes
 need root. See docs/guides/forwarding.md.`)
 		},
+		"resolver status": func(a *command.App) *command.Command { return statusCommand(a, ThisMachine(a)) },
 		"resolver on": newCommand("on", "Makes this machine resolve the agent's names and DNS zones", (*Machine).On,
 			`With systemd-resolved, it adds the link consul-dns and starts the unit consul-resolver. With
 a plain /etc/resolv.conf, it adds the agent as the first name server, and restarts the agent.
