@@ -34,6 +34,13 @@ type overviewData struct {
 	NeedsLogin   bool // the visitor is not logged in, and sees no node
 	Drains       []*catalog.Drain
 	MoreDrains   int
+
+	report *situation.Report
+}
+
+// FailedOver reports whether the clients of all given services get healthy instances from elsewhere.
+func (d *overviewData) FailedOver(services summary.Names) bool {
+	return d.report.Failover(services) != ""
 }
 
 // overview loads the status strip, the causes of failures, the drains and the datacenters.
@@ -53,7 +60,7 @@ func overview(c *call, pg *page) error {
 	}
 	f := readFederation(c)
 	d := &overviewData{summaryData: causes, Groups: summary.Groups(causes.Causes), Shown: f.worst(c.limit(sitesOnOverview))}
-	pg.Data, d.Farther = d, len(f.Sites)-len(d.Shown)
+	pg.Data, d.report, d.Farther = d, report, len(f.Sites)-len(d.Shown)
 	who, err := c.Principal(c.r)
 	d.Partial = err != nil || !who.Authorizer.Under(acl.Node, "", acl.Read) || !who.Authorizer.Under(acl.Service, "", acl.Read)
 	d.NeedsLogin = d.Partial && causes.Nodes == 0 && edge.OwnToken(c.r) == ""
@@ -61,10 +68,13 @@ func overview(c *call, pg *page) error {
 		f.Hub.badge = badge{broken, noQuorum}
 	}
 	f.inspect(c, pg, d.Shown)
+	if n := f.Hub.Services; n != nil {
+		n.FailedOver = d.FailedOver(n.Down)
+	}
 
 	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
-	now := scene{call: c, report: report, federation: f, overviewData: d}
+	now := scene{call: c, federation: f, overviewData: d}
 	f.Hub.Servers = cmp.Or(f.Hub.Servers, report.Servers.Voters)
 	if c.allowed(acl.Operator, "", acl.Read) {
 		// No watch is needed for drains, because the page is polled anyway.

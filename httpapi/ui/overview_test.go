@@ -132,7 +132,10 @@ func TestOverviewSaysThatFailoverWorks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if page := wordsOf(string(v.(edge.WithStatus).Value.(edge.Raw))); !strings.Contains(page, "is down here, answered from ams") {
-		t.Error(page)
+	page := string(v.(edge.WithStatus).Value.(edge.Raw))
+	for _, want := range []string{"is down here, answered from ams", `"figure warning" href="/ui/dc1/services"`, "1 service in failover"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the overview lacks %q: %s", want, page)
+		}
 	}
 }

@@ -114,7 +114,8 @@ type wire struct {
 // serviceCounts sums up the services of a datacenter.
 type serviceCounts struct {
 	summary.Counts
-	Hidden bool // the token sees no services, but ACLs may hide some
+	Hidden     bool // the token sees no services, but ACLs may hide some
+	FailedOver bool // failover gives healthy instances to the clients of all services in Down; set only by the overview
 }
 
 // countServices counts a datacenter's services by health, or returns nil on error.

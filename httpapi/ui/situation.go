@@ -15,7 +15,6 @@ type scene struct {
 	call *call
 	*federation
 	*overviewData
-	report      *situation.Report
 	drains      []*catalog.Drain
 	knowsDrains bool
 }
@@ -64,6 +63,7 @@ func (s *scene) findings() (all []finding) {
 	if n := services.Down; n.Count > 0 {
 		f := s.about(broken, n, "is down", "are down", "In "+here+", there is no healthy instance of ")
 		if from := s.report.Failover(n); from != "" {
+			f.State = degraded
 			f.Title += " here, answered from " + shorten(from, shortText)
 			f.Text = "Clients get healthy instances by failover. " + f.Text
 		} else if impact, _ := s.report.ImpactOn(n); impact != "" {
@@ -127,7 +127,7 @@ func (s *scene) about(state string, n summary.Names, one, many, why string) find
 	return f
 }
 
-// tiles returns the key figures of the overview page, worst state first.
+// tiles returns the key figures of the overview page. Their order is fixed, so that a reader finds each in its usual place.
 func (s *scene) tiles() []tile {
 	to := func(section string) string { return s.call.link(s.call.dc, section) }
 	voters, dead := s.report.Servers.Voters, s.report.Servers.Dead
@@ -169,6 +169,9 @@ func (s *scene) tiles() []tile {
 		services.Text = "not visible to you"
 	case n.Down.Count > 0:
 		services.State, services.Value, services.Text = broken, text(n.Down.Count)+" down", "of "+text(n.All)
+		if n.FailedOver {
+			services.State, services.Value = degraded, text(n.Down.Count)+" in failover"
+		}
 		if n.Degraded.Count > 0 {
 			services.Text += "; " + text(n.Degraded.Count) + " degraded"
 		}
@@ -195,7 +198,5 @@ func (s *scene) tiles() []tile {
 	if queries.Value == "" {
 		queries.Value, queries.Text = "–", "not known"
 	}
-	all := []tile{quorum, sites, services, drains, queries}
-	slices.SortStableFunc(all, func(a, b tile) int { return rankOf(a.State) - rankOf(b.State) })
-	return all
+	return []tile{quorum, sites, services, drains, queries}
 }

@@ -88,18 +88,20 @@ func (b *browser) portray(name string) {
 	b.resize(1280, 800)
 }
 
-// TestSituations brings a federation into five situations, and saves the first screen of the overview in each.
+// TestSituations brings a federation into six situations, and saves the first screen of the overview in each.
 func TestSituations(t *testing.T) {
 	a := shop(t)
 	w, b := a[3], newBrowser(t, false, 1280, 860)
 	dc1 := w.url("/ui/dc1/")
 	b.resize(1280, 800)
-	situation := func(name, state, headline, firstTile string) {
+	situation := func(name, state, headline, tile string) {
 		b.t.Helper()
 		w.lookUp(500)
 		b.open(dc1 + "overview")
 		b.has(".headline."+state+" h2", headline)
-		b.has(".figures li:first-child ."+state, firstTile)
+		b.has(".figure."+state, tile)
+		b.await("the tiles in their usual order", `return [...document.querySelectorAll('.figures li')].map(e => e.dataset.key).join() === arguments[0]`,
+			"Quorum,Datacenters,Services,Drains,DNS queries")
 		b.shoot("situation-" + name)
 		b.portray("overview-" + name)
 	}
@@ -137,6 +139,15 @@ func TestSituations(t *testing.T) {
 		b.open(w.url("/ui/dc2/datacenters"))
 		b.has(".site.critical", "Down: payments")
 		b.has(".site.critical", "1 service down")
+	})
+	b.step("a failover that works is not red", func(t *testing.T) {
+		w.put("/v1/config", `{"Kind":"traffic-policy","Name":"payments","Failover":["dc2"]}`)
+		situation("failover", "warning", "Service payments is down here, answered from dc2", "1 in failover")
+		b.lacks("main .critical")
+		if err := w.ask(http.MethodDelete, "/v1/config/traffic-policy/payments", "", nil); err != nil {
+			t.Fatal(err)
+		}
+		b.has(".headline.critical", "Service payments is down")
 	})
 	b.step("the same error is one row, above maintenance", func(*testing.T) {
 		w.put("/v1/agent/maintenance?enable=true&reason=new+kernel", "")
