@@ -45,10 +45,12 @@ func (d *changesData) read(c *call, pg *page, in rpc.HistoryRequest) (*rpc.Histo
 
 type changeRow struct {
 	*history.Change
-	Title, Link string
-	Revision    string // the ID in the lasting history, or ""
-	Author      history.Author
-	Steps       int // the number of rows that were folded into this one
+	Link     string
+	Revision string // the ID in the lasting history, or ""
+	Undoable bool   // the lasting history keeps the former version
+	Undoes   bool   // the change is itself an undo
+	Author   history.Author
+	Steps    int // the number of rows that were folded into this one
 }
 
 func (r changeRow) isInvitation() bool {
@@ -66,6 +68,17 @@ func (r changeRow) Noun() string {
 		return r.ID
 	}
 	return string(r.Kind)
+}
+
+// Title returns the name of the object that changed.
+func (r changeRow) Title() string {
+	switch {
+	case r.Machine != nil:
+		return r.Node
+	case r.Kind == history.Record: // Name is the DNS zone, and Detail lists the record sets
+		return cmp.Or(r.Detail, "in "+r.Name)
+	}
+	return cmp.Or(r.Name, r.ID)
 }
 
 // Did returns the verb that describes the change.
@@ -132,10 +145,7 @@ func changes(c *call, pg *page) error {
 	d.Span = span
 	d.Rows, d.pager = paginate(c, rows, servicesPerPage)
 	for i, row := range d.Rows {
-		d.Rows[i].Title, d.Rows[i].Link = cmp.Or(row.Name, row.ID), c.changeLink(row.Change)
-		if row.Machine != nil {
-			d.Rows[i].Title = row.Node
-		}
+		d.Rows[i].Link = c.changeLink(row.Change)
 	}
 	return nil
 }

@@ -22,12 +22,12 @@ func (d *changesData) readRevisions(c *call, last time.Duration, kind history.Ki
 	}
 	d.Notes = out.Warnings
 	for _, e := range out.Entries {
-		if e.Undoes.Number != 0 {
-			e.Detail += " (an undo)"
-		}
-		rows = append(rows, changeRow{Revision: e.ID.String(), Author: e.Author, Change: &history.Change{
+		change := &history.Change{
 			At: e.Time, Kind: e.Kind, Verb: e.Verb, ID: e.Object, Name: e.Name, Detail: e.Detail, Accessor: e.Author.Accessor,
-		}})
+		}
+		rows = append(rows, changeRow{
+			Change: change, Revision: e.ID.String(), Author: e.Author, Undoable: e.Versioned, Undoes: e.Undoes.Number != 0,
+		})
 	}
 	return rows, true
 }
