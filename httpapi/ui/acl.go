@@ -22,10 +22,11 @@ func (r aclRow) Title() string { return cmp.Or(r.Name, r.Description, r.ID) }
 type accessData struct {
 	filters
 	pager
-	Kind  string // tokens, policies or roles
-	Off   bool
-	Rows  []aclRow
-	Total int
+	Kind     string // tokens, policies or roles
+	Off      bool
+	Rows     []aclRow
+	Total    int
+	Machines machineFold
 }
 
 // linked returns display names for the policies, roles and identities attached to a token or role.
@@ -126,6 +127,10 @@ func accessList(c *call, pg *page) error {
 		return err
 	}
 	d.Total = len(all)
+	if d.Kind == "tokens" && d.Search == "" {
+		accessors := machineTokens(c, pg)
+		all, d.Machines = foldMachines(c, all, func(r aclRow) bool { return accessors[r.ID] })
+	}
 	all = slices.DeleteFunc(all, func(r aclRow) bool {
 		return !matches(d.Search, r.ID, r.Name, r.Description) && !matches(d.Search, r.Links...)
 	})

@@ -24,6 +24,7 @@ type changesData struct {
 	Since        time.Time // start of the recorded history; zero if it covers the whole requested period
 	Tokens       bool      // the reader may see which tokens made the changes
 	Notes        warning.List
+	Machines     machineFold
 }
 
 // read fetches the change history. If d.Tokens is set, it tries the leader first, because only the leader knows which token made
@@ -141,6 +142,9 @@ func changes(c *call, pg *page) error {
 	nameTokens(rows)
 	if d.Search+c.q.Get("service")+c.q.Get("node") == "" && kind == "" {
 		rows = foldEnrolments(rows)
+	}
+	if d.Search == "" {
+		rows, d.Machines = foldMachineChanges(c, rows)
 	}
 	d.Span = span
 	d.Rows, d.pager = paginate(c, rows, servicesPerPage)
