@@ -58,6 +58,10 @@ func (r changeRow) isInvitation() bool {
 	return r.Kind == history.Object && r.ID == trust.KindInvitations
 }
 
+func (r changeRow) isUnnamedCheck() bool {
+	return r.Kind == history.Check && hasDefaultName(r.Name, r.Service)
+}
+
 // Noun returns the kind of object that changed.
 func (r changeRow) Noun() string {
 	switch {
@@ -65,6 +69,10 @@ func (r changeRow) Noun() string {
 		return "machine"
 	case r.isInvitation():
 		return "invitation"
+	case r.Kind == history.Zone, r.Kind == history.Record:
+		return "DNS " + string(r.Kind)
+	case r.Kind == history.Drain, r.isUnnamedCheck():
+		return string(r.Kind) + " of"
 	case r.Kind == history.Config, r.Kind == history.Object:
 		return r.ID
 	}
@@ -76,6 +84,10 @@ func (r changeRow) Title() string {
 	switch {
 	case r.Machine != nil:
 		return r.Node
+	case r.isUnnamedCheck():
+		return r.Service
+	case r.Kind == history.Drain:
+		return drainTitle(r.Name)
 	case r.Kind == history.Record: // Name is the DNS zone, and Detail lists the record sets
 		return cmp.Or(r.Detail, "in "+r.Name)
 	}

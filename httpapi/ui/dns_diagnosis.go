@@ -34,7 +34,7 @@ func (c *call) diagnose(pg *page, e *dnsserver.Explanation) diagnosis {
 	}
 	switch {
 	case v.Next == dnsnames.SeeZone:
-		d.Links = []pair{{"Open the zone", c.link(c.dc, "zones", e.Steps[len(e.Steps)-1].Zone)}}
+		d.Links = []pair{{"Open the DNS zone", c.link(c.dc, "zones", e.Steps[len(e.Steps)-1].Zone)}}
 	case v.Next == dnsnames.SeeDatacenters:
 		d.Links = []pair{{"Show the datacenters", c.link(c.dc, "datacenters")}}
 	case v.Next == dnsnames.SeeUpstreams:

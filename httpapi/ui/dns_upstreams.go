@@ -58,7 +58,7 @@ func (c *call) upstreamList(all []recurse.Status) upstreamList {
 			uses = slices.Insert(uses, 0, "outside names")
 		}
 		if row.UsedFor = strings.Join(uses, ", "); len(u.Zones) > zonesShown {
-			row.UsedFor += " and " + count(len(u.Zones)-zonesShown, "more zone")
+			row.UsedFor += " and " + count(len(u.Zones)-zonesShown, "more DNS zone")
 		}
 		if u.Health == recurse.Up {
 			row.State = "passing"

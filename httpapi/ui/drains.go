@@ -240,7 +240,7 @@ func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 		}
 	}
 	if o.Zone == "" && len(o.NodeMeta) == 0 && !o.WholeDatacenter {
-		return o, fault.Newf(fault.Invalid, "Nothing is selected: name a zone or node metadata, or choose the whole datacenter.")
+		return o, fault.Newf(fault.Invalid, "Nothing is selected: name an availability zone or node metadata, or choose the whole datacenter.")
 	}
 	if o.For, err = time.ParseDuration(cmp.Or(f.Get("for"), "2h")); err != nil {
 		return o, fault.Newf(fault.Invalid, "The duration %.40q is not valid: enter a value such as 2h or 90m.", f.Get("for"))

@@ -198,9 +198,9 @@ func drawColumns(root *flowNode, width int) *picture {
 			case n.instances:
 				titles = append(titles[:2], "Instances")
 			case len(n.children) > 0:
-				titles = append(titles[:2], "Zone", "Instances")
+				titles = append(titles[:2], "Availability zone", "Instances")
 			case len(titles) == 2:
-				titles = append(titles, "Zone")
+				titles = append(titles, "Availability zone")
 			}
 		}
 	}

@@ -42,6 +42,8 @@ func (a *app) funcs() template.FuncMap {
 		"when":    when,
 		"rtt":     rtt,
 		"health":  healthHTML,
+		"check":   checkTitle,
+		"drain":   drainTitle,
 		"few":     few,
 		"count":   count,
 		"size":    byteSize[int],

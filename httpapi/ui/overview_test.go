@@ -27,7 +27,7 @@ func TestOverviewShowsDrains(t *testing.T) {
 			return nil
 		}}
 		page := get(serve(t, w, false, Config{}), "/ui/dc1/overview").Body.String()
-		for _, text := range []string{"2 drains are active", ">zone a</a>", "2200-01-02"} {
+		for _, text := range []string{"2 drains are active", ">availability zone a</a>", "2200-01-02"} {
 			if strings.Contains(page, text) != (drains != nil) || strings.Contains(page, "<script>alert") {
 				t.Errorf("with %d drains, %q is wrong in:\n%s", len(drains), text, page)
 			}

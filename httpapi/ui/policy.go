@@ -266,7 +266,7 @@ func otherFields(p configentry.TrafficPolicy) (names []string) {
 func (form *policyForm) show(f url.Values, defaults configentry.TrafficPolicy, datacenters []string) {
 	form.Index, form.Failover, form.Inherited = f.Get("index"), f.Get("failover"), strings.Join(orZero(defaults.Failover), ", ")
 	form.Prefer = []choice{
-		{"", "Default (" + cmp.Or(string(orZero(defaults.Prefer)), "none") + ")", false}, {"zone", "Own zone first", false},
+		{"", "Default (" + cmp.Or(string(orZero(defaults.Prefer)), "none") + ")", false}, {"zone", "Own availability zone first", false},
 		{"region", "Own region first", false}, {"node", "Own node first", false}, {"off", "None", false},
 	}
 	for i := range form.Prefer {

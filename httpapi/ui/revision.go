@@ -38,6 +38,15 @@ type revisionData struct {
 	Refusal string // why the undo is not possible
 }
 
+// Summary describes the change in one line, and says which kind of zone it concerns.
+func (d *revisionData) Summary() string {
+	e := d.Entry
+	if e.Kind == history.Drain {
+		e.Name = "of " + drainTitle(e.Name)
+	}
+	return e.What()
+}
+
 // revision loads one change or, with the parameter "undo", the effect of undoing it.
 func revision(c *call, pg *page) error {
 	id, err := history.ParseID(c.part(1))

@@ -63,7 +63,7 @@ func (c *call) findRecords(q string) (hitGroup, error) {
 	for _, z := range list.Zones {
 		shown, whole := dnszone.Display(z.Name), zones < searchedZones && records+z.Records <= searchedRecords
 		if matches(q, z.Name) {
-			add(hit{Name: shown, Note: "zone with " + count(z.Records, "record"), Link: c.link(c.dc, "zones", shown)})
+			add(hit{Name: shown, Note: "DNS zone with " + count(z.Records, "record"), Link: c.link(c.dc, "zones", shown)})
 		}
 		var sets []*dnszone.Set
 		if whole {

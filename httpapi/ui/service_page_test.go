@@ -168,7 +168,7 @@ func TestRoutingExplainsItself(t *testing.T) {
 		return nil
 	}}, false, Config{})
 	pageHas(t, h, "dc1/services/web/routing", "Drain web in all of dc1<", ">% to<", "subset of its resolver", "With a preference",
-		"Choose by zone", `"Reason"><span class="dim">–`)
+		"Choose by availability zone", `"Reason"><span class="dim">–`)
 	pageHas(t, h, "dc1/services/web/routing?index=0&w0=9&w1=1&dc1=dc2", ">parts to<", "!>% to<")
 }
 

@@ -82,7 +82,7 @@ func (s *scene) findings() (all []finding) {
 			s.call.link(there.First[0], "overview"), "See the failing checks"})
 	}
 	if len(s.drains) > 0 {
-		what := shorten(s.drains[0].Selection(), shortText)
+		what := shorten(drainTitle(s.drains[0].Selection()), shortText)
 		f := finding{planned, strings.ToUpper(what[:1]) + what[1:] + " is drained",
 			"This is planned. Lookups go to other instances until the drain ends.", to("drains"), "See the drains"}
 		if len(s.drains) > 1 {
@@ -191,7 +191,7 @@ func (s *scene) tiles() []tile {
 	if !s.knowsDrains {
 		drains.Value, drains.Text = "–", "not known"
 	} else if n := len(s.drains); n > 0 {
-		drains.State, drains.Value, drains.Text = planned, text(n)+" active", shorten(s.drains[0].Selection(), shortText)
+		drains.State, drains.Value, drains.Text = planned, text(n)+" active", shorten(drainTitle(s.drains[0].Selection()), shortText)
 	}
 
 	queries := tile{unknown, "DNS queries", s.call.queryRate(), "a second, this agent", to("dns")}

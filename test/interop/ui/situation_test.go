@@ -122,7 +122,7 @@ func TestSituations(t *testing.T) {
 	})
 	b.step("a drained zone is neutral", func(*testing.T) {
 		drain := w.create(http.MethodPut, "/v1/drain", `{"Zone":"b","For":"2h","Reason":"new switches"}`)
-		situation("drained-zone", "maintenance", "Zone b is drained", "1 active")
+		situation("drained-zone", "maintenance", "Availability zone b is drained", "1 active")
 		b.lacks("main .critical, main .warning")
 		b.open(dc1 + "datacenters/dc1")
 		b.has("#drains", "new switches")

@@ -1,0 +1,24 @@
+package ui
+
+import "strings"
+
+// hasDefaultName reports whether a check has the name that the agent gives to an unnamed check of the service. That name only
+// repeats the service.
+func hasDefaultName(check, service string) bool { return check == "Service '"+service+"' check" }
+
+// checkTitle returns a heading for a service's check, as in "Check “disk” of web".
+func checkTitle(check, service string) string {
+	if hasDefaultName(check, service) {
+		return "Check of " + shorten(service, shortText)
+	}
+	return "Check “" + shorten(check, shortText) + "” of " + shorten(service, shortText)
+}
+
+// drainTitle spells out "availability zone" in a drain's selection, for the pages that also show DNS zones. It takes the text,
+// because the history lists a drain only by that.
+func drainTitle(selection string) string {
+	if strings.HasPrefix(selection, "zone ") {
+		return "availability " + selection
+	}
+	return strings.Replace(selection, " in zone ", " in availability zone ", 1)
+}
