@@ -48,7 +48,7 @@ type changeRow struct {
 	*history.Change
 	Link     string
 	Revision string // the ID in the lasting history, or ""
-	Undoable bool   // the lasting history keeps the former version
+	Undoable bool   // the row offers an undo
 	Undoes   bool   // the change is itself an undo
 	Author   history.Author
 	Steps    int // the number of rows that were folded into this one

@@ -25,8 +25,9 @@ func (d *changesData) readRevisions(c *call, last time.Duration, kind history.Ki
 		change := &history.Change{
 			At: e.Time, Kind: e.Kind, Verb: e.Verb, ID: e.Object, Name: e.Name, Detail: e.Detail, Accessor: e.Author.Accessor,
 		}
+		undoable := e.Versioned && e.Author.Via != history.ViaServers // the servers need what they create, such as built-in policies
 		rows = append(rows, changeRow{
-			Change: change, Revision: e.ID.String(), Author: e.Author, Undoable: e.Versioned, Undoes: e.Undoes.Number != 0,
+			Change: change, Revision: e.ID.String(), Author: e.Author, Undoable: undoable, Undoes: e.Undoes.Number != 0,
 		})
 	}
 	return rows, true

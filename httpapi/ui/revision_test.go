@@ -36,9 +36,12 @@ func TestChangeShowsRecordAndUndo(t *testing.T) {
 			Undoes: history.ID{Number: 6}, Versioned: true,
 		},
 		history.Entry{ID: history.ID{Number: 8}, Kind: history.Token, Name: "pipeline"},
+		history.Entry{ID: history.ID{Number: 9}, Kind: history.Policy, Author: history.Author{Via: history.ViaServers}, Versioned: true},
 	)
 	page := get(serve(t, w, false, Config{}), "/ui/dc1/changes").Body.String()
-	for text, want := range map[string]bool{">git.corp.example A</a>": true, "(an undo)": true, "/7?undo": true, "/8?undo": false} {
+	for text, want := range map[string]bool{
+		">git.corp.example A</a>": true, "(an undo)": true, "/7?undo": true, "/8?undo": false, "/9?undo": false,
+	} {
 		if got := strings.Contains(page, text); got != want {
 			t.Errorf("the page contains %q: %v, want %v:\n%s", text, got, want, page)
 		}
