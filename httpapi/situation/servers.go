@@ -51,8 +51,11 @@ func (r *reportBuilder) readLeader(ctx context.Context) {
 	r.someStale.Store(by[condition.StateLost] != nil || by[condition.StateStale] != nil)
 	if lost := by[condition.StateLost]; lost != nil {
 		p := condition.DatacenterLost.About(lost...)
-		if len(lost) == len(out.Remote) && r.local && r.Enrolment != nil && r.Enrolment().Machine.Site.Branch {
+		switch branch := r.local && r.Enrolment != nil && r.Enrolment().Machine.Site.Branch; {
+		case branch && len(lost) == len(out.Remote):
 			p = condition.HubLost
+		case branch: // a revoked hub that keeps running still sends its own names
+			p.OnlyIf, p.Final = condition.HubLost.OnlyIf, condition.HubLost.Final
 		}
 		r.add(Finding{problem: p, Title: Naming("datacenter", summary.Few(lost), "is lost", "are lost"),
 			Text: "there are no current names from " + phrase(lost) + ", so failover goes to other datacenters"})

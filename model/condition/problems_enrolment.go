@@ -29,7 +29,7 @@ var (
 	MachineAbsent = Problem{
 		Code: "machine-absent", Topic: "enrolment", Severity: Advice,
 		Meaning: "The agent of an enrolled machine is not running.",
-		Follows: []Code{"enrolled-server-down", "remote-server-stopped", "machine-refused"},
+		Follows: []Code{"enrolled-server-down", "remote-server-stopped", "machine-refused", "root-forgotten"},
 		Remedy:  do("start the agent there: %s", cmd{"sudo", "systemctl", "start", "consul"}),
 		OnlyIf:  "the machine is gone for good",
 		Final:   do("run: %s", cmd{"consul", "revoke", "-datacenter={DATACENTER}", "{NAME}"}),
@@ -95,7 +95,7 @@ var (
 	ServerRefusesServer = Problem{
 		Code: "server-refuses-server", Topic: "enrolment", Severity: Down,
 		Meaning: "A server of this site refuses this one, and may lead a second history.",
-		Remedy:  do(`stop it, and see "The servers were put back to an image" in docs/guides/enrolment.md`),
+		Remedy:  do(`stop {NAME}, and see "The servers were put back to an image" in docs/guides/enrolment.md`),
 		OnlyIf:  "its disk was put back",
 		Final:   do(`run "%s" here, and enrol it again`, cmd{"consul", "revoke", "{NAME}"}),
 	}

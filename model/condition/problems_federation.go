@@ -33,8 +33,11 @@ var (
 	HubLost = Problem{
 		Code: "hub-lost", Topic: "wan", Severity: Down,
 		Meaning: "A branch has no current names from any other datacenter.",
-		Remedy: do("check the hub's servers, and the path to their server port; if the hub has moved or was revoked, run on a server of this branch, with the address of a server of the new hub: %s",
+		Remedy: do("check the hub's servers, and the path to their server port; if they have new addresses, run on a server of this branch: %s",
 			cmd{"sudo", "consul", "join", "-wan", "ADDRESS"}),
+		OnlyIf: "the hub was revoked or is gone for good",
+		Final: do("write the servers of another datacenter into federation.link in /etc/consul.d/enrolment.hcl on each server of this branch, and run there: %s",
+			cmd{"sudo", "systemctl", "restart", "consul"}),
 	}
 	DatacenterSilent = Problem{
 		Code: "datacenter-silent", Topic: "wan", Severity: Degraded,
@@ -134,7 +137,7 @@ var (
 	}
 	FederationOther = Problem{
 		Code: "federation-other", Topic: "wan", Severity: Degraded,
-		Meaning: "A server of another release reports a problem between datacenters.",
+		Meaning: "A server reports another problem between datacenters, with its own advice.",
 		Remedy:  do("follow the advice in this message, and check again with: %s", cmd{"consul", "federation", "status"}),
 	}
 	FollowedCertificate = Problem{

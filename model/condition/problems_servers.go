@@ -59,7 +59,7 @@ var (
 	BootstrapWaits = Problem{
 		Code: "bootstrap-waits", Topic: "bootstrap", Severity: Down,
 		Meaning: "The running servers have no data, and wait for the other enrolled servers.",
-		Remedy:  do("start {MISSING}"),
+		Remedy:  do("start {MISSING}. If no server has its data any more, first configure a backup to restore, or the cluster starts empty and without your tokens"),
 		OnlyIf:  "those servers are gone for good",
 		Final: do(`run on {WAITING}: %s | %s && %s. Then delete that file, and run "%s"; see "Into a new cluster" in docs/guides/backup.md`,
 			cmd{"echo", "bootstrap_expect = {COUNT}"},
@@ -79,7 +79,7 @@ var (
 	EnrolledServerDown = Problem{
 		Code: "enrolled-server-down", Topic: "servers", Severity: Degraded,
 		Meaning: "An enrolled voter is down or unhealthy. It keeps its vote until it is revoked, so the datacenter survives fewer failures.",
-		Follows: []Code{"server-disk-fails"},
+		Follows: []Code{"server-disk-fails", "server-refuses-server"},
 		Remedy: do("start the agent there: %s; if it runs, run there: %s",
 			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"consul", "doctor"}),
 		OnlyIf: "the server is gone for good",
@@ -88,7 +88,7 @@ var (
 	ServerMissing = Problem{
 		Code: "server-missing", Topic: "servers", Severity: Degraded,
 		Meaning: "An enrolled server is not a member of the cluster.",
-		Follows: []Code{"server-disk-fails", "bootstrap-waits"},
+		Follows: []Code{"server-disk-fails", "bootstrap-waits", "server-refuses-server"},
 		Remedy:  do("start the agent there: %s", cmd{"sudo", "systemctl", "start", "consul"}),
 		OnlyIf:  "the server is gone for good",
 		Final:   do("run: %s", cmd{"consul", "revoke", "-datacenter={DATACENTER}", "{NAME}"}),
