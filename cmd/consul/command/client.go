@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"errors"
 	"os"
 
@@ -104,6 +105,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 		defer unsetEnv(api.HTTPClientKey)()
 		t.CertFile, t.KeyFile, t.CertPEM, t.KeyPEM = "", "", cert, key
 	}
+	cfg.Transport = cmp.Or(c.Transport, cfg.Transport)
 	client, err := api.NewClient(cfg)
 	if err != nil {
 		return nil, Failure("Error connecting to Consul agent: %s", err)

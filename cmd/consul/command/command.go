@@ -17,6 +17,8 @@ import (
 type App struct {
 	In       io.Reader
 	Out, Err io.Writer
+	// Transport is optional. Scenarios set it to reach an agent on a network in memory.
+	Transport *http.Transport
 
 	refusals refusals
 }

@@ -1,0 +1,123 @@
+package remedies_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"consul.internal/model/condition"
+	"consul.internal/test/lab"
+)
+
+func TestMain(m *testing.M) { lab.Main(m) }
+
+// scenarios lists the problems that each scenario must see begin and end.
+var scenarios = []struct {
+	name      string
+	run       func(*testing.T, *record)
+	byCommand string // the scenario runs the printed command
+	byHand    string // the advice is a sentence, and the scenario does what it says
+}{
+	{"server reboots", serverReboots, "enrolled-server-down no-leader", ""},
+	{"servers are gone", serversAreGone, "enrolled-server-down", ""},
+	{"server without enrolment is down", serverWithoutEnrolmentIsDown, "server-down", ""},
+	{"server is removed", serverIsRemoved, "server-missing", "two-servers"},
+	{"client loses server", clientLosesServer, "no-server", "server-port-blocked"},
+	{"empty servers wait", emptyServersWait, "bootstrap-waits", ""},
+	{"first server is put back", firstServerIsPutBack, "", "two-histories history-dropped"},
+
+	{"server disk fills", serverDiskFills, "", "server-disk-fails"},
+	{"data directory is damaged", dataDirectoryIsDamaged, "directory-open data-read-only data-owners-differ temporary-files",
+		"saved-file-empty node-id-empty disk-read-only disk-full no-inodes"},
+
+	{"only machine shuts down", onlyMachineShutsDown, "machine-absent", "service-vanished alias-without-target"},
+	{"alias fails over", aliasFailsOver, "", ""},
+	{"changes are confirmed", changesAreConfirmed, "changes-unconfirmed root-withheld", ""},
+	{"changes are rejected", changesAreRejected, "changes-unconfirmed federation-other", ""},
+	{"site forgets revocation", siteForgetsRevocation, "site-put-back", ""},
+	{"site forgets root", siteForgetsRoot, "", "root-forgotten server-put-back"},
+	{"root is replaced on old image", rootIsReplacedOnOldImage, "server-refuses-server", ""},
+	{"clock was ahead", clockWasAhead, "root-not-yet-valid", ""},
+
+	{"datacenter is lost", datacenterIsLost, "", "datacenter-lost"},
+	{"hub moves", hubMoves, "hub-lost", ""},
+	{"hub is revoked", hubIsRevoked, "hub-lost", ""},
+	{"running hub is revoked", runningHubIsRevoked, "", "datacenter-lost"},
+	{"primary loses data", primaryLosesData, "replication-stopped changes-saved", ""},
+	{"former primary returns", formerPrimaryReturns, "promotion-not-followed changes-saved", ""},
+	{"promoted datacenter loses data", promotedDatacenterLosesData, "primary-lost-data", ""},
+	{"second cluster joins", secondClusterJoins, "duplicate-datacenter", ""},
+}
+
+// notRun lists the other problems of servers, disks, enrolment and federation, by the reason why no scenario follows their remedies.
+var notRun = map[string]string{
+	"no command: opening a firewall, or repairing the network": `remote-port-blocked remote-port-not-forwarded no-return-path
+		link-fails large-packets-dropped replication-fails certificate-not-renewed`,
+	"no command: editing the configuration": `cluster-not-formed servers-far-apart backups-off tls-setting followed-certificate
+		followed-unreachable followed-token-narrow followed-unencrypted`,
+	"no command: following a guide": `two-clusters raft-file-empty machine-refused identity-damaged rebuild-void
+		peer-certificate-expires`,
+	"no command: repairing a disk": "disk-error identity-unsaved changes-unsaved",
+	"no command: upgrading":        "history-of-old-release old-tokens",
+	"no command: waiting":          "no-election datacenter-recovering",
+	"the command only shows details": `round-trips-unknown space-unknown backups-fail clock-unknown datacenter-stale
+		datacenter-silent followed-problem`,
+	"the command would set the host's clock": "clock-differs clock-drifts clock-not-synchronised certificate-not-yet-valid",
+	"the command needs the user consul":      "data-missing",
+	"not yet provoked": `servers-without-data data-of-other-user data-unreadable root-expires server-may-follow-thief tls-off
+		tls-file-invalid certificate-invalid authority-expires certificate-expires remote-server-stopped remote-names-refused
+		remote-data-older followed-block-differs followed-token-expires`,
+}
+
+func codes(list string) (all []condition.Code) {
+	for word := range strings.FieldsSeq(list) {
+		all = append(all, condition.Code(word))
+	}
+	return all
+}
+
+func TestRemedies(t *testing.T) {
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
+			var r record
+			s.run(t, &r)
+			for _, code := range codes(s.byCommand + " " + s.byHand) {
+				if !t.Failed() && !slices.Contains(r.ended, code) {
+					t.Errorf("the scenario has seen the end of %v, want also %s", r.ended, code)
+				}
+			}
+		})
+	}
+}
+
+func TestEachProblemIsListed(t *testing.T) {
+	listed := map[condition.Code]bool{}
+	for _, s := range scenarios {
+		for _, code := range codes(s.byCommand + " " + s.byHand) {
+			listed[code] = true
+		}
+	}
+	followed := len(listed)
+	for _, list := range notRun {
+		for _, code := range codes(list) {
+			if listed[code] {
+				t.Errorf("%s is listed twice; remove it from notRun", code)
+			}
+			listed[code] = true
+		}
+	}
+	t.Logf("scenarios follow %d of %d listed remedies; the product has %d codes", followed, len(listed), len(condition.All()))
+	oneOfEachGroup := codes("no-server disk-full machine-refused datacenter-lost")
+	for _, g := range condition.Groups() {
+		required := slices.ContainsFunc(g.Problems, func(p condition.Problem) bool { return slices.Contains(oneOfEachGroup, p.Code) })
+		for _, p := range g.Problems {
+			if required && !listed[p.Code] {
+				t.Errorf("%s needs a scenario, or a reason in notRun", p.Code)
+			}
+			delete(listed, p.Code)
+		}
+	}
+	for code := range listed {
+		t.Errorf("%s is listed, but no problem has that code", code)
+	}
+}
