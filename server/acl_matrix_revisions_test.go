@@ -38,7 +38,7 @@ func revisionCalls() map[string]call {
 		})
 	}
 	for kind, subject := range map[history.Kind]string{
-		history.Config: "service-defaults web", history.Query: "query q", history.Zone: "zone corp.example", history.Drain: "", history.Token: "",
+		history.Config: "service-defaults web", history.Query: "query q", history.Zone: "DNS zone corp.example", history.Drain: "", history.Token: "",
 	} {
 		calls["Revision.List "+string(kind)] = look(rpc.RevisionList, func(_ *matrix, s string) *rpc.RevisionListRequest {
 			return &rpc.RevisionListRequest{ReadOptions: servertest.Asking(s), Kind: kind}

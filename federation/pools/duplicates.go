@@ -14,7 +14,7 @@ func (p *Pools) Problems() (problems []condition.FederationProblem) {
 		problems = pool.Problems()
 	}
 	for _, site := range p.Roster().Missing {
-		problems = append(problems, condition.FederationProblem{Datacenter: site,
+		problems = append(problems, condition.FederationProblem{Code: condition.SiteMissing.Code, Value: site, Datacenter: site,
 			Text: fmt.Sprintf("its names are stale or SERVFAIL, because this site is enrolled and none of its servers is in the WAN pool. "+
 				`Check that it runs. If it has left, or if the other servers have new addresses, run "consul join -wan ADDRESS" on its servers. `+
 				`If it is gone for good, run "consul revoke -site=%s". To drop only its names, run "consul federation forget %s"`,

@@ -35,7 +35,11 @@ func (r *reportBuilder) readRedirects(ctx context.Context) {
 	for _, e := range all[:min(len(all), maxRedirects)] {
 		s := r.Survey(ctx, steered.SurveyRequest{Service: e.Name, Token: r.target.Token, Datacenter: r.Datacenter})
 		if len(s.Used) == 0 && s.Doubt == nil && r.isServed(ctx, e.Name) {
-			empty = append(empty, e.Name)
+			name := e.Name
+			if len(s.Targets) > 0 && !catalog.EqualFold(s.Targets[0].Service, name) {
+				name += " (to " + s.Targets[0].Service + ")"
+			}
+			empty = append(empty, name)
 		}
 	}
 	if len(empty) > 0 {

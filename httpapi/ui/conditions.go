@@ -15,7 +15,7 @@ func (c *call) reported(r *situation.Report) (all []finding) {
 		situation.TopicWAN:      {"datacenters", "See the links"},
 		situation.TopicPolicy:   {"changes", "See the changes"},
 		situation.TopicRemovals: {"changes", "See the changes"},
-		"zones":                 {"zones", "See the zones"},
+		"zones":                 {"zones", "See the DNS zones"},
 		"upstreams":             {"dns", "See the upstreams"},
 		"dns":                   {"dns", "See DNS"},
 	}

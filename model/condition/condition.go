@@ -8,7 +8,6 @@ package condition
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Condition is one fact about the health of a component. If the component is healthy, the Problem has only a topic.
@@ -77,16 +76,7 @@ func (e Each[R]) Conditions() (all List) {
 	return all
 }
 
-// Footnote ends a report in which some causes have hidden their consequences.
-func Footnote(causes, hidden []Code) string {
-	join := func(codes []Code) string {
-		var words []string
-		for _, c := range codes {
-			if !slices.Contains(words, string(c)) {
-				words = append(words, string(c))
-			}
-		}
-		return strings.Join(words, ", ")
-	}
-	return "These problems follow from " + join(causes) + ", and only -format=json shows them: " + join(hidden) + ". See docs/reference/problems.md."
+// Footnote ends a report in which causes have hidden some findings.
+func Footnote(hidden int) string {
+	return fmt.Sprintf("Not shown: %d more that follow from the above. -format=json lists all, with codes from docs/reference/problems.md.", hidden)
 }

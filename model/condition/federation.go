@@ -145,8 +145,11 @@ func (o *Overview) Conditions() (l List) {
 		}
 	}
 	for _, problem := range o.Problems {
-		l.Add(Lookup(problem.Code, FederationOther).With(problem.Value).About(problem.Datacenter), "%s",
-			strings.ReplaceAll(problem.String(), "\n", `\n`))
+		p := Lookup(problem.Code, FederationOther).With(problem.Value)
+		if p.Code != PrimaryLostData.Code { // that one concerns every datacenter
+			p = p.About(problem.Datacenter)
+		}
+		l.Add(p, "%s", strings.ReplaceAll(problem.String(), "\n", `\n`))
 	}
 	if remote := len(o.Datacenters) - 1; remote > 0 && len(l) == 0 {
 		l.Pass("wan", "the names of all remote datacenters (%d) are current at server %s", remote, o.Server)

@@ -77,6 +77,7 @@ var (
 	AgentStopped = Problem{
 		Code: "agent-stopped", Topic: "agent", Severity: Degraded,
 		Meaning: "The machine is set up, but no agent runs.",
+		Follows: []Code{"disk-read-only"},
 		Remedy:  do("start it; if it runs at another address, set -http-addr"),
 	}
 	NotSetUp = Problem{
@@ -119,7 +120,8 @@ var (
 	ConfigurationInvalid = Problem{
 		Code: "configuration-invalid", Topic: "configuration", Severity: Degraded,
 		Meaning: "A configuration file has an error.",
-		Remedy:  do("correct the file, because the agent cannot start with it; then run: %s", cmd{"consul", "validate"}),
+		Remedy: do("correct the file, because the agent cannot start with it; check it with \"%s\", and start the agent if it is stopped",
+			cmd{"consul", "validate", "{PATH}"}),
 	}
 	ConfigurationWarning = Problem{
 		Code: "configuration-warning", Topic: "configuration", Severity: Advice,
@@ -170,7 +172,7 @@ var (
 	Unchecked = Problem{
 		Code: "unchecked", Topic: "servers", Severity: Unknown,
 		Meaning: "An error has prevented a check.",
-		Follows: []Code{"no-server", "server-port-blocked", "no-leader", "no-election", "server-disk-fails"},
+		Follows: []Code{"no-server", "server-port-blocked", "no-leader", "no-election", "server-disk-fails", "server-down", "enrolled-server-down"},
 		Remedy:  do("run this command again; if the error stays, run on a server: %s", cmd{"consul", "doctor"}),
 	}
 	MoreFindings = Problem{

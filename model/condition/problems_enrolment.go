@@ -30,9 +30,10 @@ var (
 		Code: "machine-absent", Topic: "enrolment", Severity: Advice,
 		Meaning: "The agent of an enrolled machine is not running.",
 		Follows: []Code{"enrolled-server-down", "remote-server-stopped", "machine-refused", "root-forgotten"},
-		Remedy:  do("start the agent there: %s", cmd{"sudo", "systemctl", "start", "consul"}),
-		OnlyIf:  "the machine is gone for good",
-		Final:   do("run: %s", cmd{"consul", "revoke", "-datacenter={DATACENTER}", "{NAME}"}),
+		Remedy: do("start the agent there: %s; if it does not run then, run there: %s",
+			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"consul", "doctor"}),
+		OnlyIf: "the machine is gone for good",
+		Final:  do("run: %s", cmd{"consul", "revoke", "-datacenter={DATACENTER}", "{NAME}"}),
 	}
 	RebuildVoid = Problem{
 		Code: "rebuild-void", Topic: "enrolment", Severity: Down,

@@ -2,7 +2,7 @@ package condition
 
 func federationGroup() Group {
 	return Group{"Other datacenters", []Problem{
-		DatacenterLost, DatacenterStale, DatacenterRecovering, HubLost, DatacenterSilent, RemoteServerStopped, RemotePortBlocked,
+		DatacenterLost, DatacenterStale, DatacenterRecovering, HubLost, SiteMissing, DatacenterSilent, RemoteServerStopped, RemotePortBlocked,
 		RemotePortNotForwarded, NoReturnPath, LinkFails, LargePacketsDropped, RemoteNamesRefused, RemoteDataOlder,
 		DuplicateDatacenter, ReplicationFails, ReplicationStopped, PrimaryLostData, PromotionNotFollowed, ChangesSaved,
 		ChangesUnsaved, FederationOther, FollowedCertificate, FollowedBlockDiffers, FollowedProblem, FollowedUnreachable,
@@ -38,6 +38,13 @@ var (
 		OnlyIf: "the hub was revoked or is gone for good",
 		Final: do("write the servers of another datacenter into federation.link in /etc/consul.d/enrolment.hcl on each server of this branch, and run there: %s",
 			cmd{"sudo", "systemctl", "restart", "consul"}),
+	}
+	SiteMissing = Problem{
+		Code: "site-missing", Topic: "wan", Severity: Degraded,
+		Meaning: "A site is enrolled, but none of its servers is in the WAN pool.",
+		Remedy:  do("start its servers; if they run, run there with the address of a server here: %s", cmd{"sudo", "consul", "join", "-wan", "ADDRESS"}),
+		OnlyIf:  "the site is gone for good",
+		Final:   do("run: %s", cmd{"consul", "revoke", "-site={SITE}"}),
 	}
 	DatacenterSilent = Problem{
 		Code: "datacenter-silent", Topic: "wan", Severity: Degraded,
@@ -105,6 +112,7 @@ var (
 	ReplicationStopped = Problem{
 		Code: "replication-stopped", Topic: "wan", Severity: Degraded,
 		Meaning: "The primary lacks the data that a secondary has copied from it.",
+		Follows: []Code{"primary-lost-data"},
 		Remedy:  do("restore a snapshot in {PRIMARY}"),
 		OnlyIf:  "the copies should be replaced with its current data",
 		Final:   do("run in the secondary: %s", cmd{"consul", "federation", "accept", "{PRIMARY}"}),

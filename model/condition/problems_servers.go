@@ -96,7 +96,8 @@ var (
 	TwoServers = Problem{
 		Code: "two-servers", Topic: "servers", Severity: Advice,
 		Meaning: "The datacenter has two voters, and needs both.",
-		Remedy:  do(`add a third server; if one was removed, "%s" shows it`, cmd{"consul", "members"}),
+		Remedy: do(`add a third server, in an enrolled cluster with "%s"; if one was removed, "%s" shows it`,
+			cmd{"consul", "invite", "-server"}, cmd{"consul", "members"}),
 	}
 	TwoClusters = Problem{
 		Code: "two-clusters", Topic: "servers", Severity: Degraded,

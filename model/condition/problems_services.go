@@ -79,8 +79,8 @@ var (
 		Code: "service-vanished", Topic: "removals", Severity: Advice,
 		Meaning: "A service has lost its last instance within the last hour.",
 		Follows: []Code{"services-removed"},
-		Remedy: do("if that was not intended, start its machine or register it again; the details are in: %s",
-			cmd{"consul", "status", "-datacenter={DATACENTER}", "{NAME}"}),
+		Remedy: do("if that was not intended, run \"%s\" on its machine, or register it again; the details are in: %s",
+			cmd{"consul", "doctor"}, cmd{"consul", "status", "-datacenter={DATACENTER}", "{NAME}"}),
 	}
 	NameRemoved = Problem{
 		Code: "name-removed", Topic: "removals", Severity: Down,

@@ -44,7 +44,8 @@ func (s *Backend) Call(ctx context.Context, name string, in, out any) error {
 	if !ok {
 		return fault.Newf(fault.NotFound, "this server does not know the operation %q; it may run an older version than the caller", name)
 	}
-	if rpc.ReadOf(in) == nil {
+	// A write that a request causes, such as the removal of a revoked node, keeps the request's author.
+	if rpc.ReadOf(in) == nil && history.AuthorOf(ctx).Via != history.ViaToken {
 		ctx = history.WithAuthor(ctx)
 	}
 	return m(ctx, in, out)

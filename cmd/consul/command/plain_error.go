@@ -35,5 +35,6 @@ func plainError(text string, err error) string {
 	} else if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		reason = errno
 	}
-	return strings.Replace(text, request.Error(), fmt.Sprintf("No agent answers at %s (%s). Start one, or set -http-addr.", at, reason), 1)
+	return strings.Replace(text, request.Error(), fmt.Sprintf(
+		`No agent answers at %s (%s). Start one, or set -http-addr. If it does not start, run "consul doctor".`, at, reason), 1)
 }

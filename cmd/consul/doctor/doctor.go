@@ -172,7 +172,7 @@ func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
 		return
 	}
 	for _, line := range configs.Problems(err) {
-		p.found.Add(condition.ConfigurationInvalid, "%s", line)
+		p.found.Add(condition.ConfigurationInvalid.With(condition.OneName(in.Files)), "%s", line)
 	}
 }
 

@@ -53,20 +53,20 @@ func report(c *command.Command, all condition.List, format string) error {
 	}
 	below := func(text string) command.Lines { return command.Lines(strings.ReplaceAll(text, "\n", "\n           ")) }
 	count := map[Level]int{}
-	var causes, hidden []condition.Code
+	hidden := 0
 	for _, f := range findings(all) {
-		count[f.Level]++
 		if f.Cause != "" {
-			causes, hidden = append(causes, f.Cause), append(hidden, f.Code)
+			hidden++
 			continue
 		}
+		count[f.Level]++
 		c.Say("%-6s  %s: %s", f.Level, f.Check, below(f.Text))
 		if f.Remedy != "" {
 			c.Say("        -> %s", below(c.AsTyped(f.Remedy)))
 		}
 	}
-	if len(hidden) > 0 {
-		c.Say("%s", condition.Footnote(causes, hidden))
+	if hidden > 0 {
+		c.Say("%s", condition.Footnote(hidden))
 	}
 	noun := "faults"
 	if count[Fault] == 1 {

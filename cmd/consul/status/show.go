@@ -30,17 +30,12 @@ func show(c *command.Command, r *situation.Report, asJSON bool) error {
 	for _, f := range r.Causes() {
 		width = min(max(width, len(f.Subject)), maxSubject)
 	}
-	var causes, hidden []condition.Code
-	for _, f := range r.Findings {
-		if f.Cause != "" {
-			causes, hidden = append(causes, f.Cause), append(hidden, f.Code)
-			continue
-		}
+	for _, f := range r.Causes() {
 		c.Say("  %-9s %-*s   %s%s", f.State, width, f.Subject, f.Text, age(f))
 		c.Say("  %-9s %-*s   -> %s", "", max(width, len(f.Subject)), "", c.AsTyped(f.Next))
 	}
-	if len(hidden) > 0 {
-		c.Say("%s", condition.Footnote(causes, hidden))
+	if hidden := len(r.Findings) - len(r.Causes()); hidden > 0 {
+		c.Say("%s", condition.Footnote(hidden))
 	}
 	if r.Detail == nil && r.Servers.Reached && (r.State == situation.Down || r.State == situation.Degraded) {
 		c.Say("To see what has changed, run: %s", c.AsTyped("consul history -since=1h"))

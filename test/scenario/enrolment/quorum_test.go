@@ -123,7 +123,7 @@ func TestStatusOfMostServersWithoutData(t *testing.T) {
 		for _, at := range []string{"fra1", "fra3"} {
 			f.Retry("the servers without data at "+at, func() error {
 				status, _ := f.Request(at, f.Root, "GET /v1/agent/status", "")
-				if !strings.Contains(status, "without a vote: fra1 and fra2") || !strings.Contains(status, `raft recover\" on fra3.`) ||
+				if !strings.Contains(status, "without a vote: fra1 and fra2") || !strings.Contains(status, `raft recover\" on fra3"`) ||
 					strings.Contains(status, "start the missing") || strings.Contains(status, "start them") {
 					return fmt.Errorf("the status is %s", status)
 				}

@@ -83,9 +83,8 @@ func changesAreConfirmed(t *testing.T, r *record) {
 func changesAreRejected(t *testing.T, r *record) {
 	withFleet(t, r, "", func(f *lab.Fleet, o *operator) {
 		o.run("fra1", missNewRoot(f, o).onlyIf("you have not").command("consul revoke"))
-		o.sees("fra1", "federation-other", "gone: ").says("follow the advice in this message") // that site stays enrolled
-		o.run("fra1", advice{o.T, o.status("fra1")}.command("consul revoke -site=gone"))
-		o.seesEnd("fra1", "changes-unconfirmed", "federation-other")
+		o.run("fra1", o.sees("fra1", "site-missing", "gone: ").onlyIf("the site is gone for good").command("consul revoke -site=gone"))
+		o.seesEnd("fra1", "changes-unconfirmed", "site-missing")
 	})
 }
 

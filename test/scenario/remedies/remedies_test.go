@@ -33,7 +33,7 @@ var scenarios = []struct {
 	{"only machine shuts down", onlyMachineShutsDown, "machine-absent", "service-vanished alias-without-target"},
 	{"alias fails over", aliasFailsOver, "", ""},
 	{"changes are confirmed", changesAreConfirmed, "changes-unconfirmed root-withheld", ""},
-	{"changes are rejected", changesAreRejected, "changes-unconfirmed federation-other", ""},
+	{"changes are rejected", changesAreRejected, "changes-unconfirmed site-missing", ""},
 	{"site forgets revocation", siteForgetsRevocation, "site-put-back", ""},
 	{"site forgets root", siteForgetsRoot, "", "root-forgotten server-put-back"},
 	{"root is replaced on old image", rootIsReplacedOnOldImage, "server-refuses-server", ""},
