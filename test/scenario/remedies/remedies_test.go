@@ -58,7 +58,7 @@ var notRun = map[string]string{
 	"no command: following a guide": `two-clusters raft-file-empty machine-refused identity-damaged rebuild-void
 		peer-certificate-expires`,
 	"no command: repairing a disk": "disk-error identity-unsaved changes-unsaved",
-	"no command: upgrading":        "history-of-old-release old-tokens",
+	"no command: upgrading":        "history-of-old-release old-tokens federation-other",
 	"no command: waiting":          "no-election datacenter-recovering",
 	"the command only shows details": `round-trips-unknown space-unknown backups-fail clock-unknown datacenter-stale
 		datacenter-silent followed-problem`,
