@@ -1,6 +1,6 @@
 package rpc
 
-import "consul.internal/generic"
+import "consul.internal/model/generic"
 
 // ObjectList lists the objects of one of generic.Kinds. A server that does not know the kind returns fault.NotFound.
 var ObjectList = Method[ObjectListRequest, ObjectListReply]{Name: "Object.List", Idempotent: true}

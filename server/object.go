@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/acl"
-	"consul.internal/generic"
 	"consul.internal/internal/fault"
+	"consul.internal/model/generic"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 )

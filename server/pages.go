@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/generic"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/generic"
 	"consul.internal/model/history"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"

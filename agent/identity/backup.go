@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"consul.internal/generic"
 	"consul.internal/internal/snapfile"
 	"consul.internal/model/catalog"
+	"consul.internal/model/generic"
 	"consul.internal/model/trust"
 )
 

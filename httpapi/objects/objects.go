@@ -4,8 +4,8 @@ package objects
 import (
 	"net/http"
 
-	"consul.internal/generic"
 	"consul.internal/httpapi/edge"
+	"consul.internal/model/generic"
 	"consul.internal/rpc"
 )
 

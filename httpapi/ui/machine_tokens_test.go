@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"consul.internal/acl"
-	"consul.internal/generic"
+	"consul.internal/model/generic"
 	"consul.internal/model/history"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"

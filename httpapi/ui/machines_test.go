@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"consul.internal/generic"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/generic"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )

@@ -10,10 +10,10 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/identity"
-	"consul.internal/generic"
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
+	"consul.internal/model/generic"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"

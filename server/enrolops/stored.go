@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/generic"
 	"consul.internal/model/capability"
+	"consul.internal/model/generic"
 	"consul.internal/model/trust"
 	"consul.internal/store/fsm"
 )

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"consul.internal/generic"
+	"consul.internal/model/generic"
 	"consul.internal/store/state"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/generic"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
+	"consul.internal/model/generic"
 	"consul.internal/model/history"
 	"consul.internal/model/kv"
 	prepared "consul.internal/model/query"

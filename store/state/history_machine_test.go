@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"consul.internal/generic"
+	"consul.internal/model/generic"
 	"consul.internal/model/history"
 	"consul.internal/model/trust"
 )

@@ -13,11 +13,11 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/acl"
-	"consul.internal/generic"
 	"consul.internal/model/ca"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/generic"
 	"consul.internal/test/harness"
 	"consul.internal/test/zones"
 )

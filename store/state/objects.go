@@ -5,8 +5,8 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"consul.internal/generic"
 	"consul.internal/model/capability"
+	"consul.internal/model/generic"
 )
 
 const tableObjects = "objects"

@@ -13,7 +13,7 @@ import (
 var layers = [][]string{
 	{"internal"},
 	{"model"},
-	{"acl", "checks", "steer", "gossip", "generic"},
+	{"acl", "checks", "steer", "gossip"},
 	{"view"},
 	{"rpc"},
 	{"mesh"},

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing/synctest"
 
-	"consul.internal/generic"
+	"consul.internal/model/generic"
 	"consul.internal/model/trust"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"

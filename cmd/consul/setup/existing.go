@@ -17,10 +17,10 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/configs"
-	"consul.internal/generic"
 	"consul.internal/gossip"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/generic"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )

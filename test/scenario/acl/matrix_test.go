@@ -14,11 +14,11 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"consul.internal/generic"
 	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/generic"
 	"consul.internal/model/history"
 	"consul.internal/model/intention"
 	"consul.internal/model/kv"

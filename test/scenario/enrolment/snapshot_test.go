@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 
 	"consul.internal/agent/identity"
-	"consul.internal/generic"
 	"consul.internal/model/capability"
+	"consul.internal/model/generic"
 	"consul.internal/model/trust"
 	"consul.internal/store/fsm"
 	"consul.internal/test/lab"

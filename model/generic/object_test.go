@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"consul.internal/generic"
+	"consul.internal/model/generic"
 )
 
 func TestCheckRoom(t *testing.T) {
