@@ -8,8 +8,7 @@ import (
 )
 
 func keepICMPErrors(*net.UDPConn) error {
-	return errors.New("this system neither lets the agent send ICMP pings nor reports which host refuses a UDP ping: use a " +
-		"checker on Linux")
+	return errors.New("this system neither lets the agent send ICMP pings nor reports which host refuses a UDP ping: use a checker on Linux")
 }
 
 func refusedByPeer(*net.UDPConn) bool { return false }

@@ -103,8 +103,7 @@ func (d *Daemon) openTelemetry(ctx, life context.Context) error {
 		for _, c := range list {
 			if err := c.Try(ctx); err != nil {
 				errs = append(errs,
-					fmt.Errorf("telemetry: %s at %s cannot be reached: %w. With retry_failed_connection = true the agent "+
-						"starts anyway", c.Protocol, c.Addr, err))
+					fmt.Errorf("telemetry: %s at %s cannot be reached: %w. With retry_failed_connection = true the agent starts anyway", c.Protocol, c.Addr, err))
 			}
 		}
 		if err := errors.Join(errs...); err != nil {

@@ -44,12 +44,10 @@ func (s followedServer) Call(ctx context.Context, name string, in, out any) erro
 			"datacenter %s is a followed Consul cluster, which has no drains: use \"consul maint\" on its nodes", dc)
 	case !s.Handles(name):
 		return fault.Newf(fault.Invalid,
-			"datacenter %s is a followed Consul cluster, and only its catalog and health can be read here: send this request to one "+
-				"of its agents", dc)
+			"datacenter %s is a followed Consul cluster, and only its catalog and health can be read here: send this request to one of its agents", dc)
 	case read != nil && read.Consistency == rpc.Consistent:
 		return fault.Newf(fault.Invalid,
-			"datacenter %s is a followed Consul cluster, whose local copy cannot answer ?consistent: leave it out, or ask one "+
-				"of its agents", dc)
+			"datacenter %s is a followed Consul cluster, whose local copy cannot answer ?consistent: leave it out, or ask one of its agents", dc)
 	case !s.Followed.Loaded():
 		return fault.Newf(fault.Unavailable,
 			"this server has not read the followed datacenter %s yet: see \"consul federation status\"", dc)

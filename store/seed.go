@@ -40,8 +40,7 @@ func readSeed(path string) (_ *seed, err error) {
 		if errors.Is(err, snapfile.ErrConsul) {
 			err = fmt.Errorf("restore: the archive %s cannot be used: %w", path, err)
 		} else if err != nil {
-			err = fmt.Errorf("restore: the archive %s cannot be used: %w. Name an intact archive that "+
-				"user %d may read", path, err, os.Getuid())
+			err = fmt.Errorf("restore: the archive %s cannot be used: %w. Name an intact archive that user %d may read", path, err, os.Getuid())
 		}
 	}()
 	f, err := os.Open(path)

@@ -6,8 +6,7 @@ import (
 )
 
 // errHeldUp ends a session after this agent was frozen. It has no fault kind, because the server is not to blame.
-var errHeldUp = errors.New("this agent was frozen or suspended, so the events that have waited for it are of unknown age; it is " +
-	"reconnecting")
+var errHeldUp = errors.New("this agent was frozen or suspended, so the events that have waited for it are of unknown age; it is reconnecting")
 
 // backlogTime is the time allowed for reading the events that queued up while the agent was briefly stalled.
 const backlogTime = 100 * time.Millisecond

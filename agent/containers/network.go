@@ -41,8 +41,7 @@ func (c *container) network() (*container, error) {
 	for _, next := range c.owners {
 		// A restarted container gets a new network namespace. Containers that shared its old namespace lose connectivity.
 		if !next.State.Running || next.State.Restarting || next.State.StartedAt.After(last.State.StartedAt) {
-			return nil, fmt.Errorf("it has lost its network, because the container %s has stopped or restarted: restart both, starting "+
-				"that container first",
+			return nil, fmt.Errorf("it has lost its network, because the container %s has stopped or restarted: restart both, starting that container first",
 				next.name())
 		}
 		last = next

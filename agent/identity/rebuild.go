@@ -155,11 +155,9 @@ func (k *Keeper) decideRebuild(ctx context.Context, peer *trust.Machine, w enrol
 	}
 	switch k.State().Ledger.Rebuild.State {
 	case trust.Pending:
-		return fault.Newf(fault.Unavailable, "server %s is from a rebuild, and is still checking whether a former "+
-			"server answers", s.Self.Name)
+		return fault.Newf(fault.Unavailable, "server %s is from a rebuild, and is still checking whether a former server answers", s.Self.Name)
 	case trust.Void:
-		return fault.Newf(fault.Unavailable, "server %s belongs to a rebuild that was cancelled because a former "+
-			"server responded", s.Self.Name)
+		return fault.Newf(fault.Unavailable, "server %s belongs to a rebuild that was cancelled because a former server responded", s.Self.Name)
 	}
 	return nil
 }

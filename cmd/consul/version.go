@@ -22,8 +22,7 @@ func versionText() string {
 		fmt.Fprintf(&b, "Revision %s\n", version.Revision)
 	}
 	fmt.Fprintf(&b, "Build Date %s\n", version.BuildDate)
-	fmt.Fprintf(&b, "Protocol %d spoken by default, understands %d to %d (agent will automatically use protocol >%d when "+
-		"speaking to compatible agents)\n",
+	fmt.Fprintf(&b, "Protocol %d spoken by default, understands %d to %d (agent will automatically use protocol >%d when speaking to compatible agents)\n",
 		protocolDefault, protocolMin, protocolMax, protocolDefault)
 	return b.String()
 }

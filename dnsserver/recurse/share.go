@@ -110,8 +110,7 @@ func (r *Recursor) refuse(set *settings, q *Query, full share) {
 	if set.limits[totalShare] < set.cfg.Shares.Total {
 		advice = "raise the limit of open files, which has lowered the key"
 	}
-	r.deps.Logger.Warn("a DNS query failed because too many queries already wait for upstream servers; check the client and the "+
-		"servers, or "+advice,
+	r.deps.Logger.Warn("a DNS query failed because too many queries already wait for upstream servers; check the client and the servers, or "+advice,
 		fields...)
 }
 

@@ -56,8 +56,7 @@ func (g *Gate) borrowDNSToken(ctx context.Context, next rpc.Caller, operation st
 	token, datacenter := g.DNSToken(), cmp.Or(rpc.DatacenterOf(in), g.Site.Datacenter)
 	err := borrow(ctx, next, token, operation, in, out)
 	if errors.Is(err, fault.Denied) && (g.Tokens.RequireAllNames(ctx, datacenter, token) != nil || !accepts(ctx, next, datacenter, token)) {
-		return fault.Newf(fault.Unavailable, "a server of %s cannot read the names in %.80q with its DNS token (%s): run \"consul "+
-			"doctor\" there",
+		return fault.Newf(fault.Unavailable, `a server of %s cannot read the names in %.80q with its DNS token (%s): run "consul doctor" there`,
 			g.Site.Datacenter, datacenter, err)
 	}
 	return err

@@ -281,8 +281,7 @@ func (p *Pools) run(ctx context.Context, pool *lan.Pool) {
 			p.noteRestart(e)
 			p.refresh()
 		case err := <-pool.GaveUp():
-			p.deps.GaveUp(fmt.Errorf("gave up joining the cluster, because the failed attempts have reached the number that "+
-				"retry_max allows: %w", err))
+			p.deps.GaveUp(fmt.Errorf("gave up joining the cluster, because the failed attempts have reached the number that retry_max allows: %w", err))
 		case <-ctx.Done():
 			return
 		}

@@ -41,8 +41,7 @@ func (h handlers) undoOutdated(r *http.Request, in *rpc.TSIGRequest, made *dnszo
 		return nil
 	}
 	_, err := rpc.Call(r.Context(), h.Caller, rpc.TSIGDelete, in)
-	return errors.Join(fault.Newf(fault.Conflict, "a key with a supplied secret or several DNS zones needs release 0.4.0 "+
-		"on all servers"), err)
+	return errors.Join(fault.Newf(fault.Conflict, "a key with a supplied secret or several DNS zones needs release 0.4.0 on all servers"), err)
 }
 
 // undoOutdatedZone returns an error if a leader that runs release 0.3.0 has ignored the requested zone type. If the write

@@ -232,8 +232,7 @@ func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 		key, value, found := strings.Cut(part, "=")
 		key = strings.TrimSpace(key)
 		if _, twice := o.NodeMeta[key]; twice || (!found && key != "") {
-			return o, fault.Newf(fault.Invalid, "The node metadata contains the invalid entry %.80q: write each key once, as in "+
-				"rack=7, row=2.", part)
+			return o, fault.Newf(fault.Invalid, "The node metadata contains the invalid entry %.80q: write each key once, as in rack=7, row=2.", part)
 		}
 		if found {
 			o.NodeMeta[key] = strings.TrimSpace(value)

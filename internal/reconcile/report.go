@@ -52,8 +52,7 @@ func (r *report) failed(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.current.Error == "" {
-		r.logger.Warn("cannot compare a source with its entries; only the changes that it has reported are applied, and the "+
-			"comparison is repeated", zap.Error(err))
+		r.logger.Warn("cannot compare a source with its entries; only the changes that it has reported are applied, and the comparison is repeated", zap.Error(err))
 	}
 	r.current.Error = err.Error()
 	r.current.Failures++
@@ -77,8 +76,7 @@ func (r *report) compared(o outcome) {
 	for object, err := range o.refused {
 		texts[object] = err.Error()
 		if r.last.refused[object] == nil { // log only the first error: its text can differ with each attempt
-			r.logger.Warn("a change failed and is being retried; other objects are "+
-				"not affected", zap.String("object", object), zap.Error(err))
+			r.logger.Warn("a change failed and is being retried; other objects are not affected", zap.String("object", object), zap.Error(err))
 		}
 	}
 	for object, err := range o.invalid {

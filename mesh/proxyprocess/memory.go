@@ -87,8 +87,7 @@ func (m *memory) get(ctx context.Context, k key) (*value, error) {
 	if e == nil {
 		var added bool
 		if e, agent, added = m.add(k); e == nil {
-			return nil, fmt.Errorf("the proxy is watching %d names, which is its limit; unused ones are "+
-				"dropped after %v", maxKeys, idleTime)
+			return nil, fmt.Errorf("the proxy is watching %d names, which is its limit; unused ones are dropped after %v", maxKeys, idleTime)
 		}
 		if added && agent != nil {
 			_ = agent.send(message{Want: &k})

@@ -64,6 +64,5 @@ func Hiding(zone string, s dnszone.Settings) []string {
 	if s.FallThrough || strings.Contains(name, ".") || slices.Contains(private, name) {
 		return nil
 	}
-	return []string{fmt.Sprintf("DNS zone %s hides a top-level domain: the agents no longer ask the recursors for any name that "+
-		"ends in .%[1]s", name)}
+	return []string{fmt.Sprintf("DNS zone %s hides a top-level domain: the agents no longer ask the recursors for any name that ends in .%[1]s", name)}
 }

@@ -56,8 +56,7 @@ func (i *Invitation) Validate() error {
 	case i.Uses < 1 || i.Uses > MaxClients:
 		return fault.Newf(fault.Invalid, "an invitation cannot have %d uses: give 1 to %d", i.Uses, MaxClients)
 	case i.Uses > 1 && (i.Role != Client || i.Node != ""):
-		return fault.Newf(fault.Invalid, "only an invitation for client agents of any name can be used several times: create one for "+
-			"each machine")
+		return fault.Newf(fault.Invalid, "only an invitation for client agents of any name can be used several times: create one for each machine")
 	case i.Node != "" && CheckName(i.Node) != nil:
 		return CheckName(i.Node)
 	}

@@ -119,8 +119,7 @@ func (m *Mux) acceptHandshake(c net.Conn, plain bool) (first byte, err error) {
 	case err != nil:
 		return 0, fmt.Errorf("could not read the handshake of a server of another datacenter: %w", err)
 	case first != firstCalls && first != firstNames:
-		return 0, fault.Newf(fault.Invalid, "unknown protocol after a handshake (0x%02x): only RPC calls and name "+
-			"updates may follow", first)
+		return 0, fault.Newf(fault.Invalid, "unknown protocol after a handshake (0x%02x): only RPC calls and name updates may follow", first)
 	case plain:
 		return first, nil
 	}

@@ -17,8 +17,7 @@ func Forward[In, Out any](ctx context.Context, s *Backend, m rpc.Method[In, Out]
 	}
 	token, again := rpc.Readdress(request, s.Primary())
 	if again {
-		return nil, fault.Newf(fault.Invalid, "ACLs, config entries and DNS zones of datacenter %q are stored in %q: set the same "+
-			"primary_datacenter on all servers; after a promotion, repeat the write or see \"consul federation status\"", s.Config.Datacenter, s.Primary())
+		return nil, fault.Newf(fault.Invalid, `ACLs, config entries and DNS zones of datacenter %q are stored in %q: set the same primary_datacenter on all servers; after a promotion, repeat the write or see "consul federation status"`, s.Config.Datacenter, s.Primary())
 	}
 	if err := s.RefuseBlocked(ctx, token); err != nil {
 		return nil, err
@@ -39,8 +38,7 @@ func primaryWrite[In, Out any](s *Backend, m rpc.Method[In, Out], write Handler[
 		out, err := write(ctx, in)
 		if err == nil && was && !s.IsPrimary() {
 			return nil, fault.Newf(fault.Conflict,
-				"datacenter %s became the primary during the write, and may not have received it: check the data, and "+
-					"repeat the write", s.Primary())
+				"datacenter %s became the primary during the write, and may not have received it: check the data, and repeat the write", s.Primary())
 		}
 		return out, err
 	}

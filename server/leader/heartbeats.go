@@ -83,8 +83,7 @@ func (h *Heartbeats) Run(ctx context.Context) {
 		nodes := h.listen(all)
 		for _, n := range nodes {
 			if err := h.mark(ctx, n); err != nil && ctx.Err() == nil {
-				h.Log.Error("failed to update the status of a node that expects "+
-					"heartbeats; retrying", zap.String("node", n.Name), zap.Error(err))
+				h.Log.Error("failed to update the status of a node that expects heartbeats; retrying", zap.String("node", n.Name), zap.Error(err))
 			}
 		}
 		sleep.For(ctx, heartbeatPause)

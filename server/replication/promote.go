@@ -101,8 +101,7 @@ func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.To
 		return nil, fault.Newf(fault.Conflict, "the token was not copied to datacenter %s: use a replicated token", s.Config.Datacenter)
 	case token.Local:
 		return nil, acl.ErrMissingPermission(
-			"Permission denied: the token is local to datacenter %s, so no other datacenter can verify it: use a "+
-				"global token", s.Config.Datacenter)
+			"Permission denied: the token is local to datacenter %s, so no other datacenter can verify it: use a global token", s.Config.Datacenter)
 	}
 	return token, nil
 }
@@ -126,8 +125,7 @@ func (s *Replicator) checkReleases(out *promotion.Outcome) error {
 	slices.Sort(outdated)
 	slices.Sort(unknown)
 	if len(outdated) > 0 {
-		return fault.Newf(fault.Conflict, "datacenter %s cannot be promoted, because these servers run an earlier release that would "+
-			"ignore the promotion: %s; upgrade them, or remove those that are gone for good with \"consul force-leave -wan\"",
+		return fault.Newf(fault.Conflict, `datacenter %s cannot be promoted, because these servers run an earlier release that would ignore the promotion: %s; upgrade them, or remove those that are gone for good with "consul force-leave -wan"`,
 			s.Config.Datacenter, backend.SomeOf(outdated))
 	}
 	if len(unknown) > 0 {
@@ -255,8 +253,7 @@ func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion
 	}
 	reply, err := s.sendPromotions(ctx, out.Former, &rpc.ExchangeRequest{History: h})
 	if err == nil && reply.Primary != p.Datacenter {
-		return fault.Newf(fault.Conflict, "datacenter %s was not promoted, because %s did not accept the promotion and has %.80q as "+
-			"its primary; repeat the command", p.Datacenter, out.Former, reply.Primary)
+		return fault.Newf(fault.Conflict, "datacenter %s was not promoted, because %s did not accept the promotion and has %.80q as its primary; repeat the command", p.Datacenter, out.Former, reply.Primary)
 	}
 	if err == nil {
 		err = s.copyOnce(ctx)

@@ -83,8 +83,7 @@ func (m *message) refusal(key *dnszone.TSIGKey) error {
 		return fmt.Errorf("it rejected TSIG key %s with %s: use the same name, algorithm and secret there and in -key-file",
 			dnszone.Display(key.Name), dns.RcodeToString[int(m.tsig.Error)])
 	case m.Rcode == dns.RcodeRefused, m.Rcode == dns.RcodeNotAuth:
-		return fmt.Errorf("it answers %s: check that it has the zone, and allows transfers to the key or to each server of the "+
-			"primary datacenter", code)
+		return fmt.Errorf("it answers %s: check that it has the zone, and allows transfers to the key or to each server of the primary datacenter", code)
 	default:
 		return fmt.Errorf("it answers with code %d %s: read that server's log", m.Rcode, code)
 	}

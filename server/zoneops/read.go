@@ -86,8 +86,7 @@ func (s *Ops) fetch(ctx context.Context, in *rpc.ZoneFetchRequest) (*rpc.ZoneFet
 		parts = z.PatchFrom(have).Parts()
 	}
 	if in.Part < 0 || in.Part >= len(parts) {
-		return nil, fault.Newf(fault.Conflict, "DNS zone %s has changed too much while it was being "+
-			"read; try again", dnszone.Display(in.Zone))
+		return nil, fault.Newf(fault.Conflict, "DNS zone %s has changed too much while it was being read; try again", dnszone.Display(in.Zone))
 	}
 	end := min(in.Part+fetchedParts, len(parts))
 	out.Parts, out.More = parts[in.Part:end], end < len(parts)

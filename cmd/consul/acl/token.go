@@ -98,8 +98,7 @@ func tokenCommand(a *command.App, verb, what string, flags func(*command.Command
 		about = what + ".\nThe block lasts until \"consul acl token unblock\", or until a day after the token is deleted."
 	}
 	if verb == "update" {
-		about += "\n\nThe given policies, roles and identities replace the token's existing ones of that kind;\nthe " +
-			"-append-... flags add to them."
+		about += "\n\nThe given policies, roles and identities replace the token's existing ones of that kind;\nthe -append-... flags add to them."
 	}
 	c := a.New("consul acl token "+verb+" [options]", what, about).WithClient(true)
 	id := c.Flags.String("accessor-id", "", "Accessor ID of the token, or a unique prefix of it.")

@@ -157,8 +157,7 @@ func (p *checker) readFiles(ctx context.Context, in *configs.Input) {
 	isAgent := agent != nil && agent.UID == p.euid
 	switch {
 	case p.euid != 0 && agent != nil && !isAgent:
-		p.found.Add(condition.NotRoot, "this machine was not checked, because only root and the user %s may read "+
-			"the agent's files", agent.Name)
+		p.found.Add(condition.NotRoot, "this machine was not checked, because only root and the user %s may read the agent's files", agent.Name)
 		return
 	case errors.Is(err, fs.ErrPermission) && !isAgent:
 		p.found.Add(condition.ConfigurationUnreadable,

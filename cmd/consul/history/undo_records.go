@@ -105,8 +105,7 @@ func requestUndo(c *command.Command, dc, zone string, parameters url.Values, dry
 	case err == nil:
 		return effect, nil
 	case fault.OldPeerLacksZoneUndo(err):
-		return effect, command.Failure("Error undoing the changes to DNS zone %s: the agent runs a release before 0.5.0; upgrade it and the "+
-			"servers first", zone)
+		return effect, command.Failure("Error undoing the changes to DNS zone %s: the agent runs a release before 0.5.0; upgrade it and the servers first", zone)
 	}
 	return effect, command.Failure("Error undoing the changes to DNS zone %s: %s", zone, err)
 }

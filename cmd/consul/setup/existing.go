@@ -208,8 +208,7 @@ func (r *enrollRun) invitationFor(a *existingAgent) (*trust.Code, error) {
 		}
 		var out rpc.InviteReply
 		if _, err := client.Raw().Write("/v1/enrolment/invite", struct{ Node string }{a.Node.Name}, &out, nil); err != nil {
-			return nil, fmt.Errorf("the agent did not receive an invitation (%w): give a token with node:write for %s, or an "+
-				"invitation with -file",
+			return nil, fmt.Errorf("the agent did not receive an invitation (%w): give a token with node:write for %s, or an invitation with -file",
 				err, a.Node.Name)
 		}
 		r.progress.Invitation = out.Code

@@ -99,8 +99,7 @@ func (p *parser) readIncluded(at Place, args []string, in scope) (err error) {
 	}
 	in.depth++
 	if p.includes++; in.depth > maxDepth || p.includes > maxIncludes {
-		return fmt.Errorf("$INCLUDE may be nested at most %d deep, and used at most %d times: check whether a file "+
-			"includes itself", maxDepth, maxIncludes)
+		return fmt.Errorf("$INCLUDE may be nested at most %d deep, and used at most %d times: check whether a file includes itself", maxDepth, maxIncludes)
 	}
 	path := strings.Trim(args[0], `"`)
 	if !filepath.IsAbs(path) {
