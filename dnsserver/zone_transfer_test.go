@@ -23,10 +23,16 @@ const transferSecret = "c2VjcmV0IG9mIHNpeHRlZW4gYnl0ZXM="
 // giving returns a server with a small catalog whose zone clients with a key may copy.
 func giving(t *testing.T, keys ...transfer.Key) *Server {
 	t.Helper()
-	d := view.NewDirectory()
 	n := &catalog.Node{Name: "n1", Address: "10.0.0.1"}
 	total := []changefeed.Change{{Op: changefeed.NodeSet, Node: n},
 		{Op: changefeed.InstanceSet, Instance: &catalog.Instance{Node: n, Service: &catalog.Service{ID: "web", Name: "web", Port: 80}}}}
+	return givingCatalog(t, total, keys...)
+}
+
+// givingCatalog is like giving, for any catalog.
+func givingCatalog(t *testing.T, total []changefeed.Change, keys ...transfer.Key) *Server {
+	t.Helper()
+	d := view.NewDirectory()
 	d.Apply(changefeed.Batch{Index: 7, Reset: true, Changes: total})
 	d.SetReady()
 	tr, err := transfer.New(transfer.Deps{

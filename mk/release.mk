@@ -19,6 +19,13 @@ test-portable: ### run the quick start on Linux with the code for macOS and Free
 release: build ## make the files of a release for all platforms in build/release (needs zip; SIGNING_KEY)
 	@GO=$(GO) scripts/release.sh $(BINARY) $(BUILD)
 
+repository: ## make a signed repository for apt and dnf in build/repository (REPOSITORY_KEY; RELEASES='build/release older/release')
+	@scripts/repository.sh $(BUILD)/repository '$(REPOSITORY_KEY)' $(or $(RELEASES),$(BUILD)/release)
+
+test-repository: build ### upgrade throw-away machines from a repository with apt and dnf, and run the RPM's scripts (root)
+	@bash -ec '. scripts/debian.sh; debian apt-utils createrepo-c gnupg rpm dnf'
+	@GO=$(GO) FORMATS='deb rpm' scripts/test-machines.sh $(BINARY) -test.run '$(or $(RUN),TestRepository|TestRPM)'
+
 test-release: ### build the release twice, compare the two, and run its arm64 and arm binaries under qemu (root)
 	@scripts/test-release.sh
 

@@ -1,8 +1,8 @@
 #!/bin/bash
 # test-machines.sh BINARY [OPTION...]: packages BINARY, and runs test/machines with the OPTIONs of go test. It needs root and Debian.
-# The packages of the release FROM and of 0.4.0, and a layer with the Debian packages of the machines, are cached.
+# The packages of the release FROM and of 0.4.0, and a layer with the Debian packages of the machines, are cached. FORMATS may add rpm.
 set -euo pipefail
-binary=$(realpath "$1") go=${GO:-go} from=${FROM:-7364b34}
+binary=$(realpath "$1") go=${GO:-go} from=${FROM:-7364b34} formats=${FORMATS:-deb}
 cd "$(dirname "$0")/.."
 [ "$(id -u)" = 0 ] || { echo "test-machines: root is needed for namespaces; nothing was tested" >&2; exit 1; }
 # The mounts of this script end with it.
@@ -38,13 +38,13 @@ make_layer() {
 # add_release COMMIT NAME gives the machines the package of a release as /srv/NAME. It builds the package with the release's own
 # scripts, and without the programs beside the agent.
 add_release() {
-	local cached
-	cached=$cache/consul-$(git rev-parse --short=12 "$1^{commit}").deb
+	local cached format=${2##*.}
+	cached=$cache/consul-$(git rev-parse --short=12 "$1^{commit}").$format
 	if [ ! -e "$cached" ]; then
 		mkdir "$work/former"
 		git archive "$1" | tar -x -C "$work/former"
-		(cd "$work/former" && make -s build GO="$go" && FORMATS=deb scripts/packages.sh build/consul build >/dev/null)
-		cp "$work"/former/build/packages/*.deb "$cached.new"
+		(cd "$work/former" && make -s build GO="$go" && FORMATS=$format scripts/packages.sh build/consul build >/dev/null)
+		cp "$work"/former/build/packages/*."$format" "$cached.new"
 		mv "$cached.new" "$cached"
 		rm -rf "$work/former"
 	fi
@@ -59,13 +59,13 @@ exec 9<"$cache"
 flock 9
 [ -e "$layer" ] || make_layer
 tar -C "$work/layer" --xattrs --xattrs-include='*' -xf "$layer"
-add_release "$from" consul-former.deb
+for format in $formats; do add_release "$from" "consul-former.$format"; done
 add_release 5a8391f consul-0.4.0.deb
 exec 9<&-
 
 cp "$binary" "$work/bin/consul" # leaves out the programs beside it
-FORMATS=deb scripts/packages.sh "$work/bin/consul" "$work" >/dev/null
-install -D -m 0644 "$work"/packages/*.deb "$work/layer/srv/consul.deb"
+FORMATS=$formats scripts/packages.sh "$work/bin/consul" "$work" >/dev/null
+for format in $formats; do install -D -m 0644 "$work"/packages/*."$format" "$work/layer/srv/consul.$format"; done
 "$go" test -c -tags interop -o "$work/bin/machines.test" ./test/machines
 echo "test-machines: prepared after ${SECONDS}s"
 LAYER=$work/layer TMPDIR=$work/disks "$work/bin/machines.test" -test.v -boot "$PWD/scripts/boot.sh" "${@:2}"

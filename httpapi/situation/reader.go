@@ -106,7 +106,7 @@ func (rd *Reader) Read(req *http.Request, q Question) *Report {
 	if q.Name != "" {
 		steps[0] = r.readDetail
 	} else {
-		steps = append(steps, r.readRemovals)
+		steps = append(steps, r.readRemovals, r.noteUnsupported)
 		if q.Probe {
 			limit = probeTimeout
 		}

@@ -5,7 +5,7 @@ func agentGroup() Group {
 		UnitStopped, UnitFails, UnitElsewhere, UnitMasked, UnitDisabled, UnitNotLoaded, UnitCommandInvalid, UnitPathMissing,
 		FileHidden, FileUnreadable, PathOutsideSandbox, PathUnwritable, AgentStopped, NotSetUp, AgentLeaving, AgentSilent,
 		AgentError, OtherAgent, AgentNamedDifferently, ConfigurationNotFound, ConfigurationInvalid, ConfigurationWarning,
-		FileSkipped, ReloadFails, ReloadNeeded, RestartNeeded, DataNotOnVolume, FewOpenFiles, AgentOutdated, ServersOutdated,
+		FileSkipped, ReloadFails, ReloadNeeded, RestartNeeded, DataNotOnVolume, FewOpenFiles, AgentOutdated, AgentUnsupported, ServersOutdated,
 		Unchecked, MoreFindings,
 	}}
 }
@@ -163,6 +163,11 @@ var (
 		Code: "agent-outdated", Topic: "tokens", Severity: Advice,
 		Meaning: "The agent runs a release that lacks a check.",
 		Remedy:  do("restart the agent with this release"),
+	}
+	AgentUnsupported = Problem{
+		Code: "agent-unsupported", Topic: "agents", Severity: Advice,
+		Meaning: "Some agents run a release that is older than the two previous ones.",
+		Remedy:  do("upgrade them; see docs/guides/upgrade.md"),
 	}
 	ServersOutdated = Problem{
 		Code: "servers-outdated", Topic: "servers", Severity: Unknown,

@@ -5,5 +5,6 @@
 //
 // kinds_test.go has the kinds of client, and life_test.go has the steps that each kind goes through.
 // resolver_test.go and programs_test.go have the cases that only one kind needs.
+// repository_test.go subscribes to a repository with apt and dnf, and runs the scripts of the RPM.
 // unattended_test.go runs the playbook and the cloud-init file of the manual, on sites with more machines.
 package machines

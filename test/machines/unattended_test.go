@@ -17,16 +17,16 @@ import (
 // unattendedGuide is relative to the repository's root, where scripts/test-machines.sh runs the tests.
 const unattendedGuide = "docs/guides/unattended.md"
 
-// guideFile returns the guide's code block for a file.
-func guideFile(t *testing.T, name string) string {
+// guideFile returns a guide's code block for a file.
+func guideFile(t *testing.T, guide, name string) string {
 	t.Helper()
-	page, err := os.ReadFile(unattendedGuide)
+	page, err := os.ReadFile(guide)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, found := strings.Cut(string(page), " file="+name+"\n")
 	if !found {
-		t.Fatalf("%s has no block for the file %s", unattendedGuide, name)
+		t.Fatalf("%s has no block for the file %s", guide, name)
 	}
 	text, _, _ := strings.Cut(rest, "```")
 	return text
@@ -70,8 +70,8 @@ func newController(t *testing.T, machines []*machine) controller {
 	c.write("ssh", ssh+"esac\nexec nsenter --target $pid --all env -i "+environment+` runuser -u alice -- sh -c "cd && ${@: -1}"`)
 	c.write("ansible.cfg", "[defaults]\ninterpreter_python = /usr/bin/python3\nlocal_tmp = "+c.dir+"/tmp\n"+
 		"[ssh_connection]\nssh_args =\ntransfer_method = piped\nssh_executable = "+c.dir+"/ssh\n")
-	c.write("consul.yml", guideFile(t, "consul.yml"))
-	c.write("inventory", regexp.MustCompile(` ansible_host=\S+`).ReplaceAllString(guideFile(t, "inventory"), ""))
+	c.write("consul.yml", guideFile(t, unattendedGuide, "consul.yml"))
+	c.write("inventory", regexp.MustCompile(` ansible_host=\S+`).ReplaceAllString(guideFile(t, unattendedGuide, "inventory"), ""))
 	if err := os.Symlink(os.Getenv("LAYER")+presentPackage, filepath.Join(c.dir, "consul.deb")); err != nil {
 		t.Fatal(err)
 	}
@@ -186,7 +186,7 @@ func TestCloudInit(t *testing.T) {
 	t.Parallel()
 	machines := emptyMachines(t, "server-1", "web-1")
 	first, client := machines[0], machines[1]
-	userData := guideFile(t, "user-data")
+	userData := guideFile(t, unattendedGuide, "user-data")
 	first.run(file("/root/user-data", userData) + "cloud-init schema --config-file /root/user-data")
 
 	checksum := first.run("sha256sum " + presentPackage + " | cut -d' ' -f1")
