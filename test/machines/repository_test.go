@@ -119,6 +119,7 @@ func TestRepository(t *testing.T) {
 // TestRPM runs each script of the RPM. rpm only warns of a script that fails, so the test checks their effects.
 func TestRPM(t *testing.T) {
 	all := emptyMachines(t, "new", "upgraded")
+	all[0].router.run(unbound("interface: "+privateIPv4.address(routerHost), "local-zone: . static") + "systemctl start upstream")
 	all[0].run(`rpm -i --nodeps /srv/consul.rpm | grep 'consul is installed'
 		[ "$(stat -c %U:%a /var/lib/consul) $(stat -c %G /etc/consul.d/agent.hcl)" = 'consul:700 consul' ]
 		[ "$(systemctl is-active consul)" = inactive ]
