@@ -9,7 +9,7 @@ shift 2
 for pair in apt-ftparchive:apt-utils createrepo_c:createrepo-c gpg:gnupg; do
 	command -v "${pair%:*}" >/dev/null || fail "${pair%:*} is missing: install the package ${pair#*:}"
 done
-[ -n "$key" ] || fail "set REPOSITORY_KEY to the fingerprint of your OpenPGP key; see docs/guides/install.md"
+[ -n "$key" ] || fail "set REPOSITORY_KEY to the name or fingerprint of your OpenPGP key; see docs/guides/install.md"
 [ "$(gpg --with-colons --list-secret-keys -- "$key" | grep -c ^sec)" = 1 ] ||
 	fail "REPOSITORY_KEY must match exactly one key of \"gpg --list-secret-keys\""
 [ $# -gt 0 ] || fail "set RELEASES to the directories of the releases"
@@ -23,20 +23,24 @@ mkdir -p "$work"/new/{apt/pool,rpm}
 # add PACKAGE FOLDER copies a package, if it has the checksum that its release lists.
 add() {
 	local name=${1##*/} sums=${1%/*}/SHA256SUMS
-	grep -qsFx -- "$(sha256sum <"$1" | cut -d' ' -f1)  $name" "$sums" || fail "$sums is missing, or lacks the checksum of $name: copy the release again"
+	grep -qFx -- "$(sha256sum <"$1" | cut -d' ' -f1)  $name" "$sums" || fail "$1 is damaged, or is not of this release: copy the release again"
 	[ ! -e "$2/$name" ] || cmp -s "$1" "$2/$name" || fail "two releases have different files named $name: leave one out"
 	install -p -m 0644 "$1" "$2/"
 }
 for release; do
 	release=$(realpath -m -- "$release")
 	[[ $release/ != "$out"/* ]] || fail "$release would be replaced with the repository: move it out of $out"
+	[ -f "$release/SHA256SUMS" ] || fail "$release/SHA256SUMS does not exist: set RELEASES to directories from \"make release\""
+	while read -r _ name; do # without this, an interrupted copy would drop an architecture
+		[ -f "$release/$name" ] || fail "$release lacks $name, which its SHA256SUMS lists: copy the release again"
+	done < <(grep -E '\.(deb|rpm)$' "$release/SHA256SUMS")
 	debs=("$release"/*.deb) rpms=("$release"/*.rpm)
 	[ ${#debs[@]} -gt 0 ] && [ ${#rpms[@]} -gt 0 ] || fail "$release lacks a .deb or an .rpm: set RELEASES to directories from \"make release\""
 	for package in "${debs[@]}"; do add "$package" "$work/new/apt/pool"; done
 	for package in "${rpms[@]}"; do add "$package" "$work/new/rpm"; done
 done
 
-sign() { gpg --quiet --local-user "$key" --digest-algo SHA512 --armor "$@"; }
+sign() { gpg --quiet --local-user "$key" --digest-algo SHA512 --armor "$@" || fail "gpg cannot sign; a passphrase needs a terminal"; }
 gpg --armor --export-options export-minimal --export -- "$key" >"$work/new/consul.asc"
 
 apt=$work/new/apt
@@ -57,4 +61,6 @@ sign --detach-sign "$work/new/rpm/repodata/repomd.xml"
 
 rm -rf "$out"
 mv "$work/new" "$out"
-echo "copy $out to a web server"
+basename -a "$out"/apt/pool/* "$out"/rpm/*.rpm
+gpg --show-keys "$out/consul.asc"
+echo "These packages are signed with this key. Copy $out to a web server."

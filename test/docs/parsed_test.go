@@ -57,7 +57,7 @@ func TestParsedOnly(t *testing.T) {
 var programs = []string{"apt", "ansible-playbook", "dnf", "systemctl", "resolvectl", "docker", "fstrm_capture",
 	"groupadd", "useradd", "mkdir", "printf", "systemd-tmpfiles", "apt-get", "cp", "editor",
 	"dnstap-ldns", "echo", "tee", "journalctl", "grep", "install", "sed", "vault", "/usr/share/consul/mesh-redirect",
-	"curl", "export", "rm", "ssh", "ssh-keygen", "sha256sum", "tar", "consul_*_amd64/install.sh"}
+	"curl", "export", "gpg", "rsync", "rm", "ssh", "ssh-keygen", "sha256sum", "tar", "consul_*_amd64/install.sh"}
 
 func judgeCommand(t *testing.T, at string, words []string, known map[string][]string, targets []string) {
 	t.Helper()

@@ -110,9 +110,11 @@ func TestRepository(t *testing.T) {
 	redhat.run("echo excludepkgs=consul >>/etc/yum.repos.d/consul.repo && " + dnf + "upgrade")
 	redhat.upgrade(dnf + "--setopt=consul.excludepkgs= upgrade consul")
 
-	// A damaged release is not signed, and the last repository stays.
+	// A damaged or incomplete release is not signed, and the last repository stays.
 	p.run(`printf x | tee -a "$DIR"/present/*.deb
-		make -s repository BUILD="$DIR" REPOSITORY_KEY=owner RELEASES="$DIR/present" 2>&1 | grep 'lacks the checksum'
+		make -s repository BUILD="$DIR" REPOSITORY_KEY=owner RELEASES="$DIR/present" 2>&1 | grep 'is damaged'
+		echo '00  consul_1_arm64.deb' >>"$DIR/former/SHA256SUMS"
+		make -s repository BUILD="$DIR" REPOSITORY_KEY=owner RELEASES="$DIR/former" 2>&1 | grep 'lacks consul_1_arm64.deb'
 		[ -s "$DIR/repository/apt/dists/stable/InRelease" ]`)
 }
 

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"consul.internal/cmd/consul/commandtest"
 	"consul.internal/cmd/consul/doctor"
@@ -133,28 +132,28 @@ func serverDiskFills(t *testing.T, r *record) {
 		t.Log(printed)
 		return printed
 	}
-	pause := func(context.Context) { time.Sleep(200 * time.Millisecond) }
+	idle := func(context.Context) {}
 	write := func(ctx context.Context) { // the log fails only when its preallocated segment ends
 		for range 8 {
 			_, _ = servers[0].Call(ctx, http.MethodPut, "/v1/kv/a", strings.Repeat("x", 500<<10)) // it fails during an election
 		}
 	}
 	const healthy, named = "all is well. 3 of 3 servers", "the disk of server s3 is full"
-	await(servers[2], healthy, pause)
+	await(servers[2], healthy, idle)
 	filler := filepath.Join(disk, "filler")
 	if err := os.WriteFile(filler, make([]byte, 80<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("filling the disk: got %v, want ENOSPC", err)
 	}
 	await(servers[2], named, write)
 	for _, a := range servers {
-		printed := await(a, named, pause)
+		printed := await(a, named, idle)
 		wantText(t, printed, "free space on the disk of data_dir on s3")
 		wantNoText(t, printed, "quorum is lost", "recovery.md", "force-leave")
 	}
 	r.see("server-disk-fails")
 	harness.Must(t, os.Remove(filler))
 	for _, a := range servers {
-		await(a, healthy, pause)
+		await(a, healthy, idle)
 	}
 	r.end("server-disk-fails")
 }
