@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -230,8 +231,12 @@ func BenchmarkIdle(b *testing.B) {
 	grown := memory() - before
 	for b.Loop() {
 		for _, c := range all {
-			must(0, exchange(c, 10))
+			must(c.Write([]byte{0}))
+			must(io.ReadFull(c, []byte{0}))
 		}
+	}
+	for _, c := range all {
+		must(0, exchange(c, 10)) // closes it
 	}
 	b.ReportMetric(grown/total/2e3, "KB/end")
 }
