@@ -134,7 +134,7 @@ func (st *state) fetch(t *testing.T, m *dns.Msg, between func()) ([]dns.RR, erro
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer func() { _ = here.Close() }()
-	tr := &dns.Transfer{Conn: &dns.Conn{Conn: here}}
+	tr := &dns.Transfer{Conn: &dns.Conn{Conn: here}, ReadTimeout: time.Minute} // the default of 2 s would time the updater
 	if sig := m.IsTsig(); sig != nil {
 		tr.TsigSecret = map[string]string{sig.Hdr.Name: secret}
 	}
