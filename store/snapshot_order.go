@@ -5,6 +5,7 @@ import (
 	"io"
 	"sync/atomic"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
 
@@ -18,6 +19,7 @@ var errOvertaken = errors.New("a restore has replaced the state meanwhile, so th
 type orderedFSM struct {
 	raft.BatchingFSM
 	restores atomic.Uint64
+	dropped  atomic.Bool // a snapshot was overtaken, and raft has not logged that yet
 	// completing is held from the end of a snapshot's file until raft has noted it and compacted the log.
 	completing chan struct{}
 }
@@ -59,6 +61,7 @@ func (s *orderedSnapshot) Close() error {
 	s.of.completing <- struct{}{}
 	s.holds = true
 	if s.of.restores.Load() != s.restores {
+		s.of.dropped.Store(true)
 		return errOvertaken // raft cancels the sink
 	}
 	return s.SnapshotSink.Close()
@@ -69,4 +72,18 @@ func (s *orderedSnapshot) Release() {
 	if s.holds {
 		<-s.of.completing
 	}
+}
+
+// orderedLog is raft's logger. It keeps an overtaken snapshot, which needs no action, from appearing as an error.
+type orderedLog struct {
+	hclog.Logger
+	of *orderedFSM
+}
+
+func (l orderedLog) Error(msg string, args ...any) {
+	if msg == "failed to take snapshot" && l.of.dropped.Swap(false) {
+		l.Info(errOvertaken.Error())
+		return
+	}
+	l.Logger.Error(msg, args...)
 }

@@ -9,7 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/internal/logx"
 	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 )
 
 // slowSnapshots lets the next snapshot wait before it is written.
@@ -34,7 +37,8 @@ func TestRestoreOvertakesSnapshot(t *testing.T) {
 		ready(t, s)
 		n := s.node.Load()
 		slow := &slowSnapshots{SnapshotStore: n.deps.snaps, resume: make(chan struct{})}
-		n.deps.snaps = slow
+		core, errs := observer.New(zap.ErrorLevel)
+		n.deps.snaps, n.deps.rc.Logger = slow, logx.HCLog(zap.New(core))
 		noError(t, s.restartRaft(n))
 		<-time.After(5 * time.Second) // the election
 		var archive strings.Builder
@@ -53,5 +57,8 @@ func TestRestoreOvertakesSnapshot(t *testing.T) {
 			t.Errorf("raft's last snapshot has the index %d, and Save returns %v; want one after the restore, and no error", snap.index, saved)
 		}
 		register(t, s, 1)
+		if errs.Len() > 0 {
+			t.Errorf("raft has logged %v, want no error", errs.All())
+		}
 	})
 }

@@ -334,7 +334,9 @@ func (s *Store) newNode(f raftDeps, at resumePoint) (*node, error) {
 	f.rc.NotifyCh = notify
 	logs, snaps := at.resume(f.rc, cached, f.snaps)
 	ordered := newOrderedFSM(s.fsm)
-	r, err := raft.NewRaft(f.rc, ordered, logs, f.stable, snaps, d)
+	rc := *f.rc
+	rc.Logger = orderedLog{rc.Logger, ordered}
+	r, err := raft.NewRaft(&rc, ordered, logs, f.stable, snaps, d)
 	if err != nil {
 		return nil, fmt.Errorf("could not start raft: %w", err)
 	}
