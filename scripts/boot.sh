@@ -49,8 +49,8 @@ boot() {
 	exec env -i container=test /lib/systemd/systemd "${@:2}"
 }
 
-cgroup=$(findmnt -nft cgroup2 -o TARGET)/consul-machine-$$
-mkdir "$cgroup"
+cgroup=$(mktemp -d "$(findmnt -nft cgroup2 -o TARGET)/consul-machine-XXXXXX") # a run that was killed leaves its cgroups behind
+chmod 755 "$cgroup"
 finish() {
 	echo 1 >"$cgroup/cgroup.kill"
 	while grep -q 'populated 1' "$cgroup/cgroup.events"; do sleep 0.1; done
