@@ -37,6 +37,7 @@ var textMatchers = map[string]string{
 	"internal/hclconf.syntax":     "encoding/json",
 	"model/dnszone.ParseDataIn":   "miekg/dns",
 	"store.isUnused":              "raft",
+	"store.Error":                 "raft",
 
 	// These work with any wording.
 	"cmd/consul/migrate/takeover.withOrigins": "any error; it replaces the paths of files",

@@ -68,8 +68,8 @@ func routeZones(t *testing.T) {
 
 	s.step("a record cannot be routed")
 	s.server.run(record(outsideDomain))
-	s.says("consul doctor", 1, "the zone "+outsideDomain)
-	s.says("consul status", 2, "the zone "+outsideDomain)
+	s.says("consul doctor", 1, "the DNS zone "+outsideDomain)
+	s.says("consul status", 2, "the DNS zone "+outsideDomain)
 	s.server.run("consul dns zone delete -yes " + outsideDomain)
 	s.client.await("the deletion", func() error { return s.resolves(own, outsideHost) })
 
