@@ -15,7 +15,6 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/internal/logx"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/upstream"
@@ -29,9 +28,6 @@ const (
 	// routeLogInterval is the minimum interval between log lines about one zone's upstream servers.
 	routeLogInterval = time.Minute
 )
-
-// routeLogs holds log throttles indexed by route ID, so that warnings about one zone rarely suppress those about another.
-type routeLogs [64]logx.Throttle
 
 // routes returns a route for each forwarded zone, with the current addresses of its servers.
 func (s *Server) routes(ctx context.Context) (all []recurse.Route) {
@@ -69,8 +65,7 @@ func (x *resolution) route(ctx context.Context, a *authdns.Reply) recurse.Route 
 			f.addHost(ctx, ns.Ns, upstream.PlainPort, a.Extra)
 		}
 	}
-	logs := &x.s.routeLogs[f.route.ID>>1%uint64(len(x.s.routeLogs))]
-	if len(f.route.Servers) == 0 && !f.nested && logs.Allow(routeLogInterval) {
+	if len(f.route.Servers) == 0 && !f.nested && x.s.routeLog.Allow(f.route.ID, routeLogInterval) {
 		x.s.deps.Logger.Warn("a DNS zone has no server that could be asked; its names are stale or SERVFAIL until it has a usable server",
 			zap.String("zone", dnszone.Display(a.Via.Zone)), zap.Error(errors.Join(f.errs...)))
 	}

@@ -91,7 +91,7 @@ type Server struct {
 	probe    probe
 	panicLog logx.Throttle
 
-	routeLogs      routeLogs
+	routeLog       logx.Throttles[uint64] // by route ID
 	passThroughLog logx.Throttle
 	transferLog    logx.Throttle
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/logx"
 	"consul.internal/model/upstream"
 )
 
@@ -110,7 +111,7 @@ func TestStrangersAreLoggedOnce(t *testing.T) {
 	for i := range 2000 {
 		r.ReportStranger(netip.AddrFrom4([4]byte{198, 51, byte(i / 2 >> 8), byte(i / 2)}))
 	}
-	if first, all := w.warnings("recursion_allow", "198.51.0.0"), w.warnings(); first != 1 || all != maxThrottled {
+	if first, all := w.warnings("recursion_allow", "198.51.0.0"), w.warnings(); first != 1 || all != logx.MaxThrottled {
 		t.Errorf("%d lines about the first client, %d in all", first, all)
 	}
 }

@@ -104,7 +104,7 @@ func (r *Recursor) isSelf(a upstream.Address) bool {
 
 // reportSelf logs that a zone is forwarded to this agent, at most once per logEvery.
 func (r *Recursor) reportSelf(zone string, a upstream.Address) {
-	if r.selfLog.allow(zone, logEvery) {
+	if r.selfLog.Allow(zone, logEvery) {
 		r.deps.Logger.Warn("a zone is forwarded to this agent's own DNS address, which is left out because it would cause a loop; "+
 			"forward the zone to the servers that have its records", zap.String("zone", zone), zap.Stringer("server", a))
 	}

@@ -58,9 +58,9 @@ type Recursor struct {
 	listening atomic.Pointer[[]netip.AddrPort]
 
 	loopLog     logx.Throttle
-	selfLog     throttles[string] // by zone
-	busyLog     throttles[share]
-	strangerLog throttles[netip.Addr]
+	selfLog     logx.Throttles[string] // by zone
+	busyLog     logx.Throttles[share]
+	strangerLog logx.Throttles[netip.Addr]
 
 	reloading sync.Mutex
 	probing   chan struct{} // held by Probe
@@ -192,9 +192,9 @@ func (r *Recursor) Allows(asker netip.Addr) bool {
 }
 
 // ReportStranger logs that a client was refused because Allows returned false. It logs each client at most once an hour, and at
-// most maxThrottled clients.
+// most logx.MaxThrottled clients.
 func (r *Recursor) ReportStranger(client netip.Addr) {
-	if r.strangerLog.allow(client, time.Hour) {
+	if r.strangerLog.Allow(client, time.Hour) {
 		r.deps.Logger.Warn("a client was refused resolution of names outside this agent's zones; if it may use the recursors and the forwarded zones, add its network to dns_config.recursion_allow", zap.Stringer("client", client))
 	}
 }

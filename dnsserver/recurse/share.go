@@ -98,7 +98,7 @@ func (r *Recursor) admit(ctx context.Context, set *settings, q *Query) *ticket {
 // refuse counts a query that was rejected by a full quota or evicted from it. It logs at most once per logEvery for each quota.
 func (r *Recursor) refuse(set *settings, q *Query, full share) {
 	r.count.busy.Add(1)
-	if !r.busyLog.allow(full, logEvery) {
+	if !r.busyLog.Allow(full, logEvery) {
 		return
 	}
 	fields := []zap.Field{zap.String("key", full.kind.key()), zap.Int("limit", set.limits[full.kind]), zap.Stringer("client", q.Client),

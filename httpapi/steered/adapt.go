@@ -96,7 +96,7 @@ func (h *Handler) lend(q *question, res *result, borrowers []*catalog.Service) {
 		tags = edge.List(lender(q, res).Service.Tags)
 	}
 	for _, s := range borrowers {
-		if !isLocal && len(s.Tags) > 0 && h.tagsLog.Allow(10*time.Minute) {
+		if !isLocal && len(s.Tags) > 0 && h.tagsLog.Allow(catalog.Fold(name), 10*time.Minute) {
 			h.deps.Log.Warn("the steered port returns an instance without its tags, because the name has no local instance, "+
 				"and the instance is of another service or may be in a branch; see docs/guides/proxies.md",
 				zap.String("service", name), zap.String("instance", s.ID))
@@ -180,7 +180,7 @@ func flatten(entries []Entry) []*catalog.ServiceNode {
 func (h *Handler) warnOfLocalToken(q *question, c *steer.Choice, lookups []lookup) {
 	for _, l := range lookups {
 		skipped := l.filtered && errors.Is(l.err, fault.Denied) && slices.ContainsFunc(c.Targets, l.isOf)
-		if skipped && h.tokenLog.Allow(time.Minute) {
+		if skipped && h.tokenLog.Allow(l.name(), 10*time.Minute) {
 			h.deps.Log.Warn("a client of the steered port gets no instances of a remote datacenter, because its token is local; give it a global token",
 				zap.String("service", q.Service), zap.String("datacenter", l.datacenter))
 		}

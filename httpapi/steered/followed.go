@@ -18,11 +18,16 @@ const followedIdle = 2 * time.Minute
 type followed struct {
 	limit int
 
-	mu      sync.Mutex
-	used    map[followedName]time.Time
-	refused int // the present size of the last list that was over the limit by itself
-	when    time.Time
-	caller  digest // of the token of that list
+	mu    sync.Mutex
+	used  map[followedName]time.Time
+	large listSize // the latest list of the last caller whose list was over the limit by itself
+}
+
+// listSize records how many names a caller's list had.
+type listSize struct {
+	caller digest // of the token
+	names  int
+	at     time.Time
 }
 
 type followedName struct{ datacenter, service string }
@@ -59,8 +64,8 @@ func (f *followed) note(l *lookup) {
 func (f *followed) check(token string, names int) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if caller := sha256.Sum256([]byte(token)); names > f.limit || caller == f.caller {
-		f.refused, f.when, f.caller = names, time.Now(), caller
+	if caller := sha256.Sum256([]byte(token)); names > f.limit || caller == f.large.caller {
+		f.large = listSize{caller, names, time.Now()}
 	}
 	if len(f.used) > f.limit {
 		f.expire()
@@ -93,8 +98,8 @@ func (h *Handler) PortStatus() PortStatus {
 	defer f.mu.Unlock()
 	f.expire()
 	st := PortStatus{len(f.used), f.limit}
-	if time.Since(f.when) < followedIdle {
-		st.Names = max(st.Names, f.refused)
+	if time.Since(f.large.at) < followedIdle {
+		st.Names = max(st.Names, f.large.names)
 	}
 	return st
 }

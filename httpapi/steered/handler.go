@@ -66,8 +66,8 @@ type Handler struct {
 	listings    listings
 	followed    followed
 	serverNames atomic.Pointer[[]string] // the last result of Deps.ServerNames
-	tokenLog    logx.Throttle
-	tagsLog     logx.Throttle
+	tokenLog    logx.Throttles[followedName]
+	tagsLog     logx.Throttles[string] // by service
 
 	mu       sync.Mutex
 	watches  map[digest]*watch                    // keyed by question.key; removed when no request uses the watch

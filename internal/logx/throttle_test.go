@@ -26,3 +26,20 @@ func TestThrottle(t *testing.T) {
 		}
 	})
 }
+
+func TestThrottles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var throttles Throttles[int]
+		for range 2 {
+			for key := range MaxThrottled + 1 {
+				if got := throttles.Allow(key, time.Minute); got != (key < MaxThrottled) {
+					t.Fatalf("the first line about key %d: allowed %t", key, got)
+				}
+				if throttles.Allow(key, time.Minute) {
+					t.Fatalf("a second line about key %d is allowed within a minute", key)
+				}
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}

@@ -213,14 +213,16 @@ func TestSteeredPortObeysTokens(t *testing.T) {
 	withProxy(t, "", func(p proxy) {
 		p.place("fra1", "web", "a", "critical", "traefik.enable=true")
 		p.place("ams1", "web", "a", "passing", "traefik.enable=true")
+		p.place("fra1", "db", "d", "critical")
+		p.place("ams1", "db", "d", "passing")
 		p.entry("traffic-policy", "*", `"Failover": ["ams"]`)
 		p.want("the default failover", "web/a@ams[traefik.enable=true]", webHealth, webHealth+"?tag=traefik.enable=true")
 		p.want("the switch of another proxy", "", webHealth+"?tag=other.enable=true")
 
 		p.token = p.CreateToken("fra", lab.NamesRights+`, "Local": true`).SecretID
-		p.want("a local token", "", webHealth)
-		if n := p.Nodes["edge"].Logs.FilterMessageSnippet("because its token is local").Len(); n != 1 {
-			p.T.Errorf("the agent has logged %d warnings about the local token, want 1", n)
+		p.want("a local token", "", webHealth, webHealth, "health/service/db")
+		if n := p.Nodes["edge"].Logs.FilterMessageSnippet("because its token is local").Len(); n != 2 {
+			p.T.Errorf("the agent has logged %d warnings about the local token, want one for each of two services", n)
 		}
 
 		p.token = p.Nodes["fra1"].API(p.Root).NewToken(p.T, "web", lab.ReadWeb).SecretID
