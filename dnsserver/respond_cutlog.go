@@ -48,7 +48,8 @@ func (c *cutCounts) add(addr netip.Addr, now time.Time) int {
 // retry over TCP sees a different subset of instances in each answer. The log line is the operator's only clue to the cause.
 func (s *Server) noteCut(cfg *Guard, from netip.Addr, now time.Time) {
 	if s.cuts.add(from, now) == cutsToLog {
-		s.deps.Logger.Warn("dns_config.max_udp_size truncates the answers to a DNS client repeatedly; if the client does not retry over TCP, add it to dns_config.limit_exempt or raise the size",
+		s.deps.Logger.Warn("dns_config.max_udp_size truncates the answers to a DNS client repeatedly; "+
+			"if the client does not retry over TCP, add it to dns_config.limit_exempt or raise the size",
 			zap.String("client", from.String()), zap.Int("max_udp_size", cfg.MaxUDP))
 	}
 }

@@ -84,7 +84,8 @@ func (p *Pool) keepContacts() {
 		}
 		err := p.contacts.save(p.contactLines())
 		if err != nil && !failing {
-			p.log.Warn(`serf: could not save the members to rejoin; after a restart this agent may need retry_join or "consul join" to find its pool: check the file's disk and permissions`,
+			p.log.Warn("serf: could not save the members to rejoin; "+
+				`after a restart this agent may need retry_join or "consul join" to find its pool: check the file's disk and permissions`,
 				zap.String("file", p.cfg.ContactsPath), zap.Error(err))
 		}
 		failing = err != nil

@@ -90,7 +90,8 @@ func (p *Pool) adoptConfiguredKey(ctx context.Context, addrs []string) bool {
 		return false
 	}
 	if err := p.keys.replace(key); err != nil {
-		p.log.Error("could not replace the gossip keys by the key of the encrypt setting; make the keyring file writable and restart the agent", zap.String("file", p.keys.path), zap.Error(err))
+		p.log.Error("could not replace the gossip keys by the key of the encrypt setting; make the keyring file writable and restart the agent",
+			zap.String("file", p.keys.path), zap.Error(err))
 		return false
 	}
 	p.saveKeys()

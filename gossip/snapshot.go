@@ -59,7 +59,9 @@ func (p *Pool) keepSnapshot() {
 		return
 	}
 	_, err := prepareSnapshot(path, p.cfg.RejoinAfterLeave)
-	p.log.Warn(`serf: the file of known gossip members was deleted; after a restart this agent may need retry_join or "consul join" to find its pool: delete nothing in data_dir while the agent runs`, zap.String("file", path), zap.Error(err))
+	p.log.Warn("serf: the file of known gossip members was deleted; "+
+		`after a restart this agent may need retry_join or "consul join" to find its pool: `+
+		"delete nothing in data_dir while the agent runs", zap.String("file", path), zap.Error(err))
 }
 
 func readSnapshot(r io.Reader, rejoinAfterLeave bool) ([]netip.AddrPort, error) {

@@ -93,5 +93,6 @@ func (s *Server) explainForeign(rt edge.Route, r *http.Request, refusal error) e
 			right = " with " + usual
 		}
 	}
-	return acl.ErrMissingPermission("Permission denied: this machine's tokens are valid only in %s, and another datacenter decides this request, so it needs a global token%s", s.config().Datacenter, right)
+	return acl.ErrMissingPermission("Permission denied: this machine's tokens are valid only in %s, "+
+		"and another datacenter decides this request, so it needs a global token%s", s.config().Datacenter, right)
 }

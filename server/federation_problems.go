@@ -39,7 +39,9 @@ func tokenProblems(dc string, m view.MirrorStatus) []condition.FederationProblem
 	var text string
 	switch {
 	case errors.Is(m.Refused, view.ErrNarrowToken):
-		text = "its names cannot be read: they come through a relay, which shares names only between global DNS tokens that may read all services and nodes, and the token of the server that found this is not such a one" + remedy
+		text = "its names cannot be read: they come through a relay, " +
+			"which shares names only between global DNS tokens that may read all services and nodes, " +
+			"and the token of the server that found this is not such a one" + remedy
 	case m.Refused != nil:
 		text = "its names cannot be read: " + m.Refused.Error()
 	case m.InvalidToken:
@@ -61,7 +63,8 @@ func (s *Server) lossProblems(dc string, m view.MirrorStatus) []condition.Federa
 	}
 	return []condition.FederationProblem{{Code: condition.FederationOther.Code, Datacenter: dc, Text: fmt.Sprintf(
 		"changes of its drains and traffic policies do not arrive here, and those that were learned earlier may stay in effect, "+
-			"because its names come through server %s of %s, which drops them or gets them from a server that does: upgrade the servers of release 0.2.0, or open another path to %s",
+			"because its names come through server %s of %s, which drops them or gets them from a server that does: "+
+			"upgrade the servers of release 0.2.0, or open another path to %s",
 		m.Via.Server, m.Via.Datacenter, dc)}}
 }
 
@@ -71,7 +74,9 @@ func olderDataProblems(dc string, m view.MirrorStatus) []condition.FederationPro
 		return nil
 	}
 	return []condition.FederationProblem{{Code: condition.RemoteDataOlder.Code, Datacenter: dc, Text: fmt.Sprintf(
-		`its data are older than what this server has seen, as after a restored disk. Its names stay stale until its raft index reaches %d. To end that now, run "consul snapshot save" and "consul snapshot restore" there`, m.Behind)}}
+		"its data are older than what this server has seen, as after a restored disk. "+
+			"Its names stay stale until its raft index reaches %d. "+
+			`To end that now, run "consul snapshot save" and "consul snapshot restore" there`, m.Behind)}}
 }
 
 // replicationProblems returns the problem of a secondary datacenter whose replication fails or is stopped.

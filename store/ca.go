@@ -106,7 +106,8 @@ func requireLevel(level capability.Level, self string, members []raft.Server, po
 		member := slices.ContainsFunc(members, func(sv raft.Server) bool { return string(sv.ID) == c.ID })
 		if c.ID != self && c.Level < level && (member || c.Status == "alive") {
 			return fault.Newf(fault.Conflict,
-				"server %s runs an earlier release, which cannot read the new data: upgrade all servers first (needs level %d, it has %d)", c.Name, level, max(c.Level, capability.First))
+				"server %s runs an earlier release, which cannot read the new data: upgrade all servers first (needs level %d, it has %d)",
+				c.Name, level, max(c.Level, capability.First))
 		}
 	}
 	for _, sv := range members {

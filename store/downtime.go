@@ -64,7 +64,9 @@ func (r *rejoin) open(config raft.Configuration) error {
 		return sv.Suffrage == raft.Voter && string(sv.ID) != cfg.NodeID
 	})
 	if others && cfg.RefuseOldData {
-		return fmt.Errorf("refusing to rejoin cluster because server has been offline for more than the configured server_rejoin_age_max (%s) - the data in %s were last used %s ago: raise or remove server_rejoin_age_max to start with them. Only if the other servers have a leader may you empty the directory instead, to join as a new server",
+		return fmt.Errorf("refusing to rejoin cluster because server has been offline for more than the configured server_rejoin_age_max "+
+			"(%s) - the data in %s were last used %s ago: raise or remove server_rejoin_age_max to start with them. "+
+			"Only if the other servers have a leader may you empty the directory instead, to join as a new server",
 			cfg.RejoinAgeMax, cfg.DataDir, down.Round(time.Hour))
 	}
 	next := "it is the only voter, and starts with these data"

@@ -116,14 +116,18 @@ func (f *Forks) rescue(n *node, newest lineage.Mark, epoch uint64) error {
 			break
 		}
 		if warning.Allow(demoteWarnInterval) {
-			s.logger.Error("could not save this server's history, which it must drop for that of the other servers. It takes no part in the cluster until that works; free space or repair the disk", zap.String("directory", s.cfg.DataDir), zap.Error(err))
+			s.logger.Error("could not save this server's history, which it must drop for that of the other servers. "+
+				"It takes no part in the cluster until that works; free space or repair the disk",
+				zap.String("directory", s.cfg.DataDir), zap.Error(err))
 		}
 		if !sleep.For(s.ctx, saveRetry) {
 			return s.ctx.Err()
 		}
 	}
 	f.dropped.Store(d)
-	s.logger.Warn("this server drops committed log entries, because the other servers hold the history that stays. It has saved its state; repeat the writes that only this side has acknowledged, and then move the file away", zap.String("file", path))
+	s.logger.Warn("this server drops committed log entries, because the other servers hold the history that stays. "+
+		"It has saved its state; repeat the writes that only this side has acknowledged, and then move the file away",
+		zap.String("file", path))
 	return nil
 }
 
@@ -176,7 +180,9 @@ func (f *Forks) exceedDropped(n *node, answers map[string]*rpc.RaftHistoryReply)
 		if term, _ := s.leadership.established(); term == 0 || f.doomed.Load() || !isAhead(r.Dropped) {
 			continue
 		}
-		s.logger.Info("a server has dropped another history of the data; this leader restores its own state, so that agents and other datacenters forget that history", zap.String("id", r.Server.ID))
+		s.logger.Info("a server has dropped another history of the data; "+
+			"this leader restores its own state, so that agents and other datacenters forget that history",
+			zap.String("id", r.Server.ID))
 		lost := &state.PendingRestore{Epoch: r.Dropped.Epoch, Index: r.Dropped.Index, Serials: r.Dropped.Serials}
 		if err := s.restoreAbove(n, lost); err != nil {
 			s.logger.Warn("could not restore the own state; retrying", zap.Error(err))

@@ -59,7 +59,8 @@ func (f *Forks) setRefused(id string, refused bool) {
 		if len(f.refused) >= maxBootstrapServers {
 			clear(f.refused) // the next message or round finds the live ones again
 		}
-		f.s.logger.Warn(`another server holds a different history of the data, because a disk was put back or the cluster was recovered. This server ignores it until one of the two gives way; "consul status" says what to do`, zap.String("id", id))
+		f.s.logger.Warn("another server holds a different history of the data, because a disk was put back or the cluster was recovered. "+
+			`This server ignores it until one of the two gives way; "consul status" says what to do`, zap.String("id", id))
 	}
 	f.refused[id] = time.Now()
 	notify.Signal(f.wake)

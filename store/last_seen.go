@@ -51,7 +51,9 @@ func (s *Store) saveLastSeen() {
 			err = durable.WriteFile(s.lastSeenPath(), text)
 		}
 		if err != nil {
-			s.logger.Warn("could not save when this server last ran, so its next start may be treated as a start after a long downtime (server_rejoin_age_max); check the disk of data_dir", zap.String("file", s.lastSeenPath()), zap.Error(err))
+			s.logger.Warn("could not save when this server last ran, "+
+				"so its next start may be treated as a start after a long downtime (server_rejoin_age_max); check the disk of data_dir",
+				zap.String("file", s.lastSeenPath()), zap.Error(err))
 		}
 		select {
 		case <-tick.C:

@@ -249,7 +249,8 @@ func (s *Store) updateMembers(n *node, last savedMembers) savedMembers {
 		return last
 	}
 	if err := disklog.WriteSealed(filepath.Join(s.disk.dir, membersFile), membersMagic, now); err != nil {
-		s.logger.Warn("could not save the list of servers needed for a recovery from lost quorum; retrying. Check the disk of data_dir", zap.String("directory", s.disk.dir), zap.Error(err))
+		s.logger.Warn("could not save the list of servers needed for a recovery from lost quorum; retrying. Check the disk of data_dir",
+			zap.String("directory", s.disk.dir), zap.Error(err))
 		return last
 	}
 	return now

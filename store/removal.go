@@ -65,7 +65,8 @@ func (m Members) keepMajority(ctx context.Context, n *node, voters []raft.Server
 	case !answer(voters...):
 		return m.s.notLeader() // raft is about to depose this server
 	}
-	m.s.logger.Warn("removing a silent voter from raft, because the removal of another server would break the quorum; it joins again when it returns", zap.String("id", string(staying[silent].ID)), zap.String("leaving", string(leaving)))
+	m.s.logger.Warn("removing a silent voter from raft, because the removal of another server would break the quorum; "+
+		"it joins again when it returns", zap.String("id", string(staying[silent].ID)), zap.String("leaving", string(leaving)))
 	return m.awaitChange(ctx, n, n.RemoveServer(staying[silent].ID, 0, 0))
 }
 

@@ -49,7 +49,8 @@ func (s *Store) watchTransfers() {
 			if time.Since(began) < limit || s.transfers.beganWithin(limit) || time.Since(restarted) < restartPause {
 				continue
 			}
-			s.logger.Error("this leader refuses writes, because a transfer of leadership does not complete; it restarts its raft, and the servers elect a leader", zap.Duration("for", time.Since(began)))
+			s.logger.Error("this leader refuses writes, because a transfer of leadership does not complete; "+
+				"it restarts its raft, and the servers elect a leader", zap.Duration("for", time.Since(began)))
 			if err := s.restartRaft(n); err != nil && s.ctx.Err() == nil {
 				s.fail(fmt.Errorf("could not restart raft after a transfer of leadership; restart this server: %w", err))
 			}

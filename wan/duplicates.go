@@ -227,7 +227,8 @@ func (p *Pool) duplicateClusters() (out []duplicateReport) {
 			case s.Cluster == k.chosen[dc].Replaced:
 				text += fmt.Sprintf(" and was replaced by cluster %s: stop its servers", k.chosen[dc].Cluster)
 			default:
-				text += fmt.Sprintf(` and is not used: stop it or give it another datacenter name, or run "consul federation accept %s" to use it instead of cluster %s`, shell.Args(dc), k.chosen[dc].Cluster)
+				text += fmt.Sprintf(" and is not used: stop it or give it another datacenter name, "+
+					`or run "consul federation accept %s" to use it instead of cluster %s`, shell.Args(dc), k.chosen[dc].Cluster)
 			}
 			out = append(out, duplicateReport{duplicateCluster{dc, s.Cluster}, text})
 		}

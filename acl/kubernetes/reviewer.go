@@ -205,7 +205,8 @@ func (r *Reviewer) call(ctx context.Context, method, path string, body []byte, i
 			"%s %s: status 401: the API server does not accept the auth method's ServiceAccountJWT; it may have expired", method, at)
 	case http.StatusForbidden:
 		return fmt.Errorf(
-			"%s %s: status 403: the service account of the auth method's ServiceAccountJWT needs the cluster role system:auth-delegator, and the right to get service accounts", method, at)
+			"%s %s: status 403: the service account of the auth method's ServiceAccountJWT needs the cluster role system:auth-delegator, "+
+				"and the right to get service accounts", method, at)
 	default:
 		return fmt.Errorf(
 			"the Kubernetes API server answered %s %s with status %d: check the auth method's Config.Host and that server's log",

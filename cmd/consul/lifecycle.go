@@ -56,7 +56,8 @@ func reloadCommand(a *command.App) *command.Command {
 
 func leaveCommand(a *command.App) *command.Command {
 	c := a.New("consul leave [options]", "Makes the agent leave the cluster and stop",
-		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\nthe other members list it as left rather than failed, and its process exits.\n\n"+
+		"Makes the agent leave gracefully: its services disappear from DNS and the catalog,\n"+
+			"the other members list it as left rather than failed, and its process exits.\n\n"+
 			"The package's unit stays enabled, so the agent joins again when the machine boots.").WithClient(false)
 	return c.DoWithClient(func(client *api.Client) error {
 		var result struct{ Unheard bool }

@@ -195,7 +195,9 @@ func (r *Recursor) Allows(asker netip.Addr) bool {
 // most logx.MaxThrottled clients.
 func (r *Recursor) ReportStranger(client netip.Addr) {
 	if r.strangerLog.Allow(client, time.Hour) {
-		r.deps.Logger.Warn("a client was refused resolution of names outside this agent's zones; if it may use the recursors and the forwarded zones, add its network to dns_config.recursion_allow", zap.Stringer("client", client))
+		r.deps.Logger.Warn("a client was refused resolution of names outside this agent's zones; "+
+			"if it may use the recursors and the forwarded zones, add its network to dns_config.recursion_allow",
+			zap.Stringer("client", client))
 	}
 }
 

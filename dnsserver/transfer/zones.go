@@ -57,7 +57,9 @@ func (s *Server) admitToZone(apex, name string, signer *Signer, from netip.Addr)
 	}
 	switch {
 	case !z.Settings.Transfer.Allows(from) && !signer.mayTransfer(apex):
-		return refuse(dns.RcodeRefused, `the secondary's address is not allowed, and its query is not signed with a key that may transfer the zone: use "consul dns zone update -allow-transfer=ADDRESS ZONE" or "consul dns key create -transfer -zone=ZONE NAME"`)
+		return refuse(dns.RcodeRefused, "the secondary's address is not allowed, "+
+			"and its query is not signed with a key that may transfer the zone: "+
+			`use "consul dns zone update -allow-transfer=ADDRESS ZONE" or "consul dns key create -transfer -zone=ZONE NAME"`)
 	case visible.err == nil && !visible.zone(apex):
 		return refuse(dns.RcodeRefused, "the DNS token of this server may not read the zone: give it a dns_zone rule")
 	case name != apex:

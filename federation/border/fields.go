@@ -79,7 +79,8 @@ func refuseFilter(operation string, in any) error {
 		return nil
 	}
 	if rpc.ReadOf(in).Filter != "" {
-		return acl.ErrMissingPermission("Permission denied: a branch or a machine's token cannot use a filter with %s in another datacenter: omit the filter, or use a global token outside of branches", operation)
+		return acl.ErrMissingPermission("Permission denied: a branch or a machine's token cannot use a filter with %s in another datacenter: "+
+			"omit the filter, or use a global token outside of branches", operation)
 	}
 	return nil
 }

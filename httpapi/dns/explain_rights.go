@@ -136,6 +136,7 @@ func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 		e.Steering = nil
 	}
 	if !allowed || withheld || len(a.Drains) < drains {
-		e.Note = strings.TrimSpace(e.Note + " A traffic policy or a drain applies. To see all of it, your token needs service:read and node:read for what the name leads to.")
+		e.Note = strings.TrimSpace(e.Note + " A traffic policy or a drain applies. " +
+			"To see all of it, your token needs service:read and node:read for what the name leads to.")
 	}
 }

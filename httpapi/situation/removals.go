@@ -35,7 +35,8 @@ func (r *reportBuilder) readRemovals(ctx context.Context) {
 	}
 	switch {
 	case errors.Is(err, fault.NotFound):
-		r.add(Finding{problem: condition.ServersOutdated.As(condition.Advice).Under(TopicRemovals), Text: "mass removals are not reported, because a server runs an earlier release"})
+		r.add(Finding{problem: condition.ServersOutdated.As(condition.Advice).Under(TopicRemovals),
+			Text: "mass removals are not reported, because a server runs an earlier release"})
 	case err != nil:
 		r.unchecked(TopicRemovals, "the removed names", err)
 	default:

@@ -131,7 +131,9 @@ func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) erro
 				l.datacenter, err.Error())
 		}
 		if l.err != nil || !readsAll(dns, q, l.service) {
-			return fault.Newf(fault.Unavailable, "this agent sees no instance of %s in %s, but its DNS token (acl.tokens.dns, or else default) may not read all of them: give it service:read and node:read", l.service, l.datacenter)
+			return fault.Newf(fault.Unavailable, "this agent sees no instance of %s in %s, "+
+				"but its DNS token (acl.tokens.dns, or else default) may not read all of them: give it service:read and node:read",
+				l.service, l.datacenter)
 		}
 	}
 	return nil

@@ -237,7 +237,9 @@ func (a *Authority) trySigning(ctx context.Context, s *ca.State) error {
 		return fmt.Errorf("leaves issued under the root %q would not be valid; check its constraints, and the clocks: %w", root.Subject, err)
 	}
 	if chain[0].KeyUsage&(x509.KeyUsageKeyEncipherment|x509.KeyUsageDataEncipherment) != 0 {
-		a.warn(fmt.Sprintf(`the role in Vault gives EC leaves a key usage that RFC 8813 forbids; run "vault patch %s key_usage=DigitalSignature,KeyAgreement"`, shell.Args(i.settings.IntermediatePKIPath+"/roles/leaf-cert")))
+		a.warn(fmt.Sprintf("the role in Vault gives EC leaves a key usage that RFC 8813 forbids; "+
+			`run "vault patch %s key_usage=DigitalSignature,KeyAgreement"`,
+			shell.Args(i.settings.IntermediatePKIPath+"/roles/leaf-cert")))
 	}
 	return nil
 }

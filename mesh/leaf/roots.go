@@ -151,7 +151,9 @@ func (m *Manager) offer(next *ca.Roots, rotated, fromLeader bool) bool {
 		return false
 	case have != nil && !dropped && !related(&have.Roots, next) && m.hasLeaves():
 		if m.offered == nil || !m.offered.Same(next) {
-			m.deps.Log.Warn("the servers have another certificate authority; this agent keeps its roots and leaves until the servers sign a certificate for it. If they have lost their data, restore a snapshot: see docs/guides/backup.md")
+			m.deps.Log.Warn("the servers have another certificate authority; " +
+				"this agent keeps its roots and leaves until the servers sign a certificate for it. " +
+				"If they have lost their data, restore a snapshot: see docs/guides/backup.md")
 			m.offered = next
 			m.renewOutdated(next)
 		}

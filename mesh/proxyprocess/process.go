@@ -199,7 +199,8 @@ func (p *Process) stayConnected() {
 			forbidden = true
 			p.deps.Log.Error("the proxy may not connect to the agent; run both as the same user", zap.Error(err))
 		} else if !said && p.life.Err() == nil {
-			p.deps.Log.Warn("the agent is away, so the proxy works from its cached data; if the agent runs, check its connect.proxy_socket", zap.String("socket", p.cfg.Agent), zap.Error(err))
+			p.deps.Log.Warn("the agent is away, so the proxy works from its cached data; if the agent runs, check its connect.proxy_socket",
+				zap.String("socket", p.cfg.Agent), zap.Error(err))
 		}
 		said = true
 	}

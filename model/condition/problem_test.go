@@ -17,7 +17,8 @@ var write = flag.Bool("write", false, "write docs/reference/problems.md")
 // TestReference checks that the generated page of all problems matches the code.
 func TestReference(t *testing.T) {
 	const path = "../../docs/reference/problems.md"
-	page := "# All problems\n\nWritten by `make docs`. With `-format=json`, [`consul status` and `consul doctor`](diagnostics.md) give each finding one of these codes.\n" +
+	page := "# All problems\n\nWritten by `make docs`. " +
+		"With `-format=json`, [`consul status` and `consul doctor`](diagnostics.md) give each finding one of these codes.\n" +
 		"A finding can be more or less severe than usual, and can have more exact steps. Words in capitals stand for its names.\n" +
 		"A step after \"only if\" cannot be undone.\n"
 	markdown := func(r Remedy) string {

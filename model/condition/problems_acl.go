@@ -89,7 +89,8 @@ var (
 	DNSTokenRefused = Problem{
 		Code: "dns-token-refused", Topic: "agents", Severity: Down,
 		Meaning: "The DNS token of some agents is no longer valid.",
-		Remedy: do(`run "%s" on each of these machines, with a management token; an enrolled agent needs only a connection to its servers and to the primary datacenter`,
+		Remedy: do(`run "%s" on each of these machines, with a management token; `+
+			"an enrolled agent needs only a connection to its servers and to the primary datacenter",
 			cmd{"consul", "acl", "agent-token", "NODE"}),
 	}
 )

@@ -12,7 +12,8 @@ var (
 	ServerDiskFails = Problem{
 		Code: "server-disk-fails", Topic: "servers", Severity: Degraded,
 		Meaning: "A server's disk is full or hangs, so that server takes no part in the cluster.",
-		Remedy:  do("free space on the disk of data_dir on {SERVER}, or repair that disk; the server then continues by itself. Delete nothing that the agent has written"),
+		Remedy: do("free space on the disk of data_dir on {SERVER}, or repair that disk; the server then continues by itself. " +
+			"Delete nothing that the agent has written"),
 	}
 	DiskFull = Problem{
 		Code: "disk-full", Topic: "data", Severity: Degraded,

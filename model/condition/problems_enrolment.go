@@ -131,7 +131,8 @@ var (
 	CertificateNotYetValid = Problem{
 		Code: "certificate-not-yet-valid", Topic: "clock", Severity: Down,
 		Meaning: "The machine's certificate starts in the future.",
-		Remedy: do(`if this clock is wrong, run: %s. Otherwise correct the servers' clocks, and the running agent renews its certificate; for a branch, also run "%s" at the hub`,
+		Remedy: do("if this clock is wrong, run: %s. Otherwise correct the servers' clocks, and the running agent renews its certificate; "+
+			`for a branch, also run "%s" at the hub`,
 			cmd{"timedatectl", "set-ntp", "true"}, cmd{"consul", "tls", "ca", "replace"}),
 	}
 	RootNotYetValid = Problem{

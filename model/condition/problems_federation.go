@@ -62,7 +62,8 @@ var (
 	RemotePortBlocked = Problem{
 		Code: "remote-port-blocked", Topic: "wan", Severity: Degraded,
 		Meaning: "Connections to a remote server get no reply.",
-		Remedy:  do("check that the machine runs; if it does, allow TCP (and UDP to port {PORT}, for gossip) from {SOURCE} to {TARGET}; if that address is private, set advertise_addr_wan there"),
+		Remedy: do("check that the machine runs; if it does, allow TCP (and UDP to port {PORT}, for gossip) from {SOURCE} to {TARGET}; " +
+			"if that address is private, set advertise_addr_wan there"),
 	}
 	RemotePortNotForwarded = Problem{
 		Code: "remote-port-not-forwarded", Topic: "wan", Severity: Degraded,

@@ -18,7 +18,8 @@ var (
 	AddressAmbiguous = Problem{
 		Code: "address-ambiguous", Topic: "addresses", Severity: Degraded,
 		Meaning: "An address setting does not select exactly one address.",
-		Remedy:  do("set the key to one address of this machine (a template such as {{ GetPrivateIP }} finds one); if the right address is missing, add it to its interface"),
+		Remedy: do("set the key to one address of this machine (a template such as {{ GetPrivateIP }} finds one); " +
+			"if the right address is missing, add it to its interface"),
 	}
 	AddressMissing = Problem{
 		Code: "address-missing", Topic: "addresses", Severity: Degraded,
@@ -49,7 +50,8 @@ var (
 	PortPrivileged = Problem{
 		Code: "port-privileged", Topic: "ports", Severity: Degraded,
 		Meaning: "The user may not listen below port 1024.",
-		Remedy:  do("run the agent with the packaged unit, which may use ports below 1024 (AmbientCapabilities=CAP_NET_BIND_SERVICE), or choose a higher one with {KEY}"),
+		Remedy: do("run the agent with the packaged unit, which may use ports below 1024 (AmbientCapabilities=CAP_NET_BIND_SERVICE), " +
+			"or choose a higher one with {KEY}"),
 	}
 	PortUnusable = Problem{
 		Code: "port-unusable", Topic: "ports", Severity: Degraded,
@@ -106,13 +108,16 @@ var (
 		Code: "gossip-key-missing", Topic: "joining", Severity: Degraded,
 		Meaning: "An enrolled agent reaches the gossip port, but cannot join.",
 		Follows: []Code{"machine-refused"},
-		Remedy: do(`the agent probably lacks the gossip key, which it fetches over the server port: check that it can reach that port, and that "%s" on a server lists this machine`,
+		Remedy: do("the agent probably lacks the gossip key, which it fetches over the server port: "+
+			`check that it can reach that port, and that "%s" on a server lists this machine`,
 			cmd{"consul", "machines"}),
 	}
 	GossipKeyDiffers = Problem{
 		Code: "gossip-key-differs", Topic: "joining", Severity: Degraded,
 		Meaning: "An agent reaches the gossip port, but cannot join.",
-		Remedy: do(`the agent probably has a different gossip key; its log shows the reason. Run "%s" on a member, set encrypt to that key, and restart the agent; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
+		Remedy: do("the agent probably has a different gossip key; its log shows the reason. "+
+			`Run "%s" on a member, set encrypt to that key, and restart the agent; `+
+			`see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
 			cmd{"consul", "keyring", "-list"}),
 	}
 	GossipBlocked = Problem{
@@ -143,7 +148,8 @@ var (
 	AgentsDisconnected = Problem{
 		Code: "agents-disconnected", Topic: "agents", Severity: Degraded,
 		Meaning: "Live agents have no connection to a server.",
-		Remedy: do(`allow TCP from them to the server port in the firewall, and run %s there, which checks their certificates; see "When the server port is blocked" in docs/reference/cluster.md`,
+		Remedy: do("allow TCP from them to the server port in the firewall, and run %s there, which checks their certificates; "+
+			`see "When the server port is blocked" in docs/reference/cluster.md`,
 			cmd{"consul", "doctor"}),
 	}
 	NodeRunsTwice = Problem{

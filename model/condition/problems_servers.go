@@ -40,7 +40,9 @@ var (
 			"servers-without-data", "server-disk-fails", "bootstrap-waits", "clock-differs", "certificate-not-yet-valid", "server-put-back",
 			"address-lost", "disk-full", "no-inodes",
 		},
-		Remedy: do(`a majority of the servers seems to run, so try again in ten seconds, and then read the servers' logs for refused connections (certificates, firewalls); see "Find the cause" in docs/guides/recovery.md`),
+		Remedy: do("a majority of the servers seems to run, so try again in ten seconds, " +
+			"and then read the servers' logs for refused connections (certificates, firewalls); " +
+			`see "Find the cause" in docs/guides/recovery.md`),
 	}
 	ServersWithoutData = Problem{
 		Code: "servers-without-data", Topic: "servers", Severity: Down,
@@ -54,7 +56,8 @@ var (
 		Code: "cluster-not-formed", Topic: "servers", Severity: Down,
 		Meaning: "The servers have never formed a cluster.",
 		Follows: []Code{"bootstrap-waits", "server-disk-fails", "disk-full", "clock-differs", "certificate-not-yet-valid", "address-lost"},
-		Remedy:  do(`start as many servers as bootstrap_expect says, and list them in retry_join on each; see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`),
+		Remedy: do("start as many servers as bootstrap_expect says, and list them in retry_join on each; " +
+			`see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`),
 	}
 	BootstrapWaits = Problem{
 		Code: "bootstrap-waits", Topic: "bootstrap", Severity: Down,
@@ -124,7 +127,8 @@ var (
 	ServersFarApart = Problem{
 		Code: "servers-far-apart", Topic: "raft", Severity: Degraded,
 		Meaning: "The round trip between two servers is too long for raft's timers.",
-		Remedy:  do("set performance { raft_multiplier = {NUMBER} } on all servers and restart them one by one; it is better to place the servers of a datacenter closer together"),
+		Remedy: do("set performance { raft_multiplier = {NUMBER} } on all servers and restart them one by one; " +
+			"it is better to place the servers of a datacenter closer together"),
 	}
 	RoundTripsUnknown = Problem{
 		Code: "round-trips-unknown", Topic: "raft", Severity: Degraded,

@@ -32,7 +32,8 @@ var (
 	ManyAgentsUnreachable = Problem{
 		Code: "many-agents-unreachable", Topic: "checks", Severity: Down,
 		Meaning: "So many agents are unreachable that a service is down, or the network is the likely cause.",
-		Remedy:  do(`start the agents; if they run, open the firewall between them and the servers; until then, LastResort = "unreachable" in a traffic policy keeps their instances in DNS`),
+		Remedy: do("start the agents; if they run, open the firewall between them and the servers; " +
+			`until then, LastResort = "unreachable" in a traffic policy keeps their instances in DNS`),
 	}
 	MoreChecksFail = Problem{
 		Code: "more-checks-fail", Topic: "checks", Severity: Advice,
@@ -42,7 +43,8 @@ var (
 	ServiceDown = Problem{
 		Code: "service-down", Topic: "checks", Severity: Down,
 		Meaning: "A service has no healthy instance.",
-		Remedy:  do(`repair an instance; if the check itself is wrong, correct it; until then, LastResort = "critical" in a traffic policy keeps the instances in DNS`),
+		Remedy: do("repair an instance; if the check itself is wrong, correct it; " +
+			`until then, LastResort = "critical" in a traffic policy keeps the instances in DNS`),
 	}
 	ServiceDegraded = Problem{
 		Code: "service-degraded", Topic: "checks", Severity: Degraded,

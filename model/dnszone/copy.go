@@ -231,7 +231,8 @@ func (z *Zone) Copied(c *Copy, status CopyStatus, at Stamp) (*Patch, *Zone, erro
 // Detached returns a patch that makes a secondary zone writable, and the patched zone.
 func (z *Zone) Detached(at Stamp) (*Patch, *Zone, error) {
 	if z.Empty() {
-		return nil, nil, fault.Newf(fault.Conflict, "DNS zone %s has not been copied yet, so it would have no records: delete it if that is what you intend", Display(z.Name))
+		return nil, nil, fault.Newf(fault.Conflict,
+			"DNS zone %s has not been copied yet, so it would have no records: delete it if that is what you intend", Display(z.Name))
 	}
 	head := z.Head
 	head.Settings.Source, head.Copy = Source{}, CopyStatus{}

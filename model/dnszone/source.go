@@ -57,7 +57,9 @@ func (d Description) RefuseWrite() error {
 	if d.Type() != Secondary {
 		return nil
 	}
-	return fault.Newf(fault.Conflict, `DNS zone %s is a read-only copy of %s: write there, or make it writable with "consul dns zone detach %s"`, d.Name, d.Source, shell.Args(d.Name))
+	return fault.Newf(fault.Conflict,
+		`DNS zone %s is a read-only copy of %s: write there, or make it writable with "consul dns zone detach %s"`,
+		d.Name, d.Source, shell.Args(d.Name))
 }
 
 // checkSecondary refuses writes to the records of a secondary zone. It also refuses to change an existing zone to or from a
@@ -66,7 +68,9 @@ func (e *Editor) checkSecondary(next Settings) error {
 	name, secondary := Display(e.name), next.Type() == Secondary
 	switch was := e.base.RefuseWrite(); {
 	case was != nil && !secondary:
-		return fault.Newf(fault.Conflict, `DNS zone %s is a copy of %s, and needs at least one primary: "consul dns zone detach %s" makes it writable`, name, e.base.Settings.Source, shell.Args(name))
+		return fault.Newf(fault.Conflict,
+			`DNS zone %s is a copy of %s, and needs at least one primary: "consul dns zone detach %s" makes it writable`,
+			name, e.base.Settings.Source, shell.Args(name))
 	case !secondary && next.Source.Key != "":
 		return fault.Newf(fault.Invalid, "DNS zone %s has no primary, so it needs no key for a primary", name)
 	case !secondary:

@@ -149,7 +149,8 @@ func checkByID(e *configentry.Entry, at int, op Op, i *Intention) error {
 		return fault.Newf(fault.Invalid, "Cannot modify Destination partition/namespace/name for an intention once it exists.")
 	case slices.ContainsFunc(sources(e), func(s *configentry.Source) bool { return s.LegacyID == "" }):
 		return fault.Newf(fault.Invalid,
-			"cannot use legacy intention API to edit intentions with a destination of %q after editing them via a service-intentions config entry: use consul config write, or PUT /v1/connect/intentions/exact", e.Name)
+			"cannot use legacy intention API to edit intentions with a destination of %q after editing them via a service-intentions config entry: "+
+				"use consul config write, or PUT /v1/connect/intentions/exact", e.Name)
 	case op == Create && at >= 0:
 		return fault.Newf(fault.Invalid, "duplicate intention found: %s; update or delete that one", fromSource(e, sources(e)[at]))
 	}

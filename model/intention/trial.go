@@ -86,7 +86,8 @@ func AdmitTrial(e *configentry.Entry, now time.Time) error {
 // TrialWarnings returns a warning if replacing old with next ends a running trial. Both entries may be nil.
 func TrialWarnings(old, next *configentry.Entry, now time.Time) (list warning.List) {
 	if t := TrialOf(old); t.Running(now) && !TrialOf(next).Running(now) && old.Kind == configentry.KindServiceIntentions {
-		list.Addf("%s %.100q: the trial has ended, and denied connections are refused; to continue it, write the entry with Meta = { %s = %q }", old.Kind, old.Name, TrialKey, t)
+		list.Addf("%s %.100q: the trial has ended, and denied connections are refused; to continue it, write the entry with Meta = { %s = %q }",
+			old.Kind, old.Name, TrialKey, t)
 	}
 	return list
 }

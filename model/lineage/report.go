@@ -45,7 +45,9 @@ func (r Report) Conditions() (l condition.List) {
 	}
 	for _, path := range r.Saved {
 		l.Add(condition.HistoryDropped,
-			"server %s has dropped its history of the data for that of the other servers, because a disk was put back or the cluster was recovered. Writes, deletions and restores that only it had are undone. Its former state is saved there in %s", r.Node, path)
+			"server %s has dropped its history of the data for that of the other servers, "+
+				"because a disk was put back or the cluster was recovered. Writes, deletions and restores that only it had are undone. "+
+				"Its former state is saved there in %s", r.Node, path)
 	}
 	return l
 }

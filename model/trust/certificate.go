@@ -125,7 +125,8 @@ func (l *Ledger) Recognize(chain []*x509.Certificate) (*Machine, error) {
 		m = Certified(chain, l.RootID())
 	}
 	if m == nil {
-		return nil, fault.Newf(fault.Denied, "the machine's key is not recorded, and its certificate is from another federation or from a replaced root: enrol it again with a new invitation")
+		return nil, fault.Newf(fault.Denied, "the machine's key is not recorded, "+
+			"and its certificate is from another federation or from a replaced root: enrol it again with a new invitation")
 	}
 	return m, m.Validate()
 }

@@ -110,15 +110,18 @@ func (s *Status) claimConditions() (l condition.List) {
 func (s *Status) rollbackConditions() (l condition.List) {
 	if r := s.Rollback; r.IsOpen() {
 		l.Add(condition.SitePutBack.With(r.Code()),
-			"the servers seem to have been put back to an earlier image, because %s had later gossip keys at %s; machines that were revoked after the image are trusted again", r.Machine, r.Noticed.Format(time.RFC3339))
+			"the servers seem to have been put back to an earlier image, because %s had later gossip keys at %s; "+
+				"machines that were revoked after the image are trusted again", r.Machine, r.Noticed.Format(time.RFC3339))
 	}
 	if s.LaterRootAt != "" {
 		l.Add(condition.RootForgotten,
-			"this server seems to have been put back to an earlier image, because %s has a later root; machines that were revoked after the image are trusted again", s.LaterRootAt)
+			"this server seems to have been put back to an earlier image, because %s has a later root; "+
+				"machines that were revoked after the image are trusted again", s.LaterRootAt)
 	}
 	for _, server := range s.RefusingServers {
 		l.Add(condition.ServerRefusesServer.With(server),
-			"server %s refuses this server and may lead a second history of the data, so its disk seems to have been put back before the root was replaced there", server)
+			"server %s refuses this server and may lead a second history of the data, "+
+				"so its disk seems to have been put back before the root was replaced there", server)
 	}
 	if s.OlderServer != "" {
 		l.Add(condition.ServerPutBack,

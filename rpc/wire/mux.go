@@ -80,7 +80,8 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 	m.limiter = connlimit.New(m.limits(cfg.ConnsPerAddress), func(c net.Conn, a netip.Addr) {
 		_ = c.Close() // best effort: the connection is being refused
 		m.stats.limited.Add(1)
-		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total (LimitNOFILE; see docs/reference/ports-and-sizing.md)", zap.Stringer("from", a))
+		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total "+
+			"(LimitNOFILE; see docs/reference/ports-and-sizing.md)", zap.Stringer("from", a))
 	})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	m.calls, m.names, m.paths = newListener(m), newListener(m), newListener(m)

@@ -33,5 +33,6 @@ func (v *Filter) Conceal(err error) error {
 	if !ok || !slices.ContainsFunc(r.Services, func(service string) bool { return !v.QuotesService(service) }) {
 		return err
 	}
-	return fault.Newf(fault.Invalid, "the change conflicts with the config entries of a service that the token may not read: repeat it with service:read for all services to see why")
+	return fault.Newf(fault.Invalid, "the change conflicts with the config entries of a service that the token may not read: "+
+		"repeat it with service:read for all services to see why")
 }

@@ -17,7 +17,9 @@ func Forward[In, Out any](ctx context.Context, s *Backend, m rpc.Method[In, Out]
 	}
 	token, again := rpc.Readdress(request, s.Primary())
 	if again {
-		return nil, fault.Newf(fault.Invalid, `ACLs, config entries and DNS zones of datacenter %q are stored in %q: set the same primary_datacenter on all servers; after a promotion, repeat the write or see "consul federation status"`, s.Config.Datacenter, s.Primary())
+		return nil, fault.Newf(fault.Invalid, "ACLs, config entries and DNS zones of datacenter %q are stored in %q: "+
+			`set the same primary_datacenter on all servers; after a promotion, repeat the write or see "consul federation status"`,
+			s.Config.Datacenter, s.Primary())
 	}
 	if err := s.RefuseBlocked(ctx, token); err != nil {
 		return nil, err

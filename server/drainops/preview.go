@@ -92,7 +92,9 @@ func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 	switch {
 	case !slices.ContainsFunc(effects, vanishes):
 	case s.Store.RequireLevel(capability.Continuity) != nil:
-		to.Addf("drain: the names of services whose agents are stopped will vanish at once, because a server of %s runs an earlier release; upgrade it and start the drain again after the upgrade, before you stop agents, "+
+		to.Addf("drain: the names of services whose agents are stopped will vanish at once, "+
+			"because a server of %s runs an earlier release; "+
+			"upgrade it and start the drain again after the upgrade, before you stop agents, "+
 			"or give these services a traffic-policy of their own", s.Config.Datacenter)
 	default:
 		to.Addf("drain: the names of services whose agents are stopped will vanish when the drain ends; " +

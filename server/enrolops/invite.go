@@ -119,10 +119,14 @@ func (s *Ops) checkSite(id *identity.State, i *trust.Invitation) error {
 		return fault.Newf(fault.Conflict, `datacenter %s exists already as an enrolled site, but is not connected: start its servers, `+
 			`or choose another name. If it is gone for good, free its name with "consul revoke -site=%s"`, name, shell.Word(name))
 	case enrolled:
-		return fault.Newf(fault.Conflict, `datacenter %s exists already: choose another name, or add a server to it with "consul invite -server -datacenter=%s". If it is gone for good, free its name with "consul revoke -site=%[2]s"`,
+		return fault.Newf(fault.Conflict, "datacenter %s exists already: "+
+			`choose another name, or add a server to it with "consul invite -server -datacenter=%s". `+
+			`If it is gone for good, free its name with "consul revoke -site=%[2]s"`,
 			name, shell.Word(name))
 	case known && !slices.Contains(unenrolled, i.Node+"."+name):
-		return fault.Newf(fault.Conflict, `datacenter %s exists already: choose another name, or add a server to it with "consul invite -server -datacenter=%s"`, name, shell.Word(name))
+		return fault.Newf(fault.Conflict,
+			`datacenter %s exists already: choose another name, or add a server to it with "consul invite -server -datacenter=%s"`,
+			name, shell.Word(name))
 	case id.Branches[name] && !i.Site.Branch:
 		return fault.Newf(fault.Conflict, "%s was the name of a branch, and stays reserved for branches: choose another name", name)
 	case i.Site.Branch && len(unenrolled) > 0:

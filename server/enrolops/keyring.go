@@ -66,7 +66,8 @@ func (s *Ops) awaitsMember(ctx context.Context, id *identity.State, waited time.
 	if len(names) == 0 || waited < maxKeyWait {
 		return len(names) > 0
 	}
-	s.Log.Warn("replacing the gossip key although live members have not fetched it; they count as failed until they do. Allow TCP from them to the servers' port", zap.String("members", backend.SomeOf(names)))
+	s.Log.Warn("replacing the gossip key although live members have not fetched it; they count as failed until they do. "+
+		"Allow TCP from them to the servers' port", zap.String("members", backend.SomeOf(names)))
 	return false
 }
 

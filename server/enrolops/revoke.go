@@ -204,7 +204,9 @@ func (s *Ops) replaceRoot(ctx context.Context, in *rpc.ReplaceRootRequest) (*rpc
 	}
 	id = s.keeper.State()
 	if old := s.findOldAgents(id).running; len(old) > 0 {
-		out.Warnings = append(out.Warnings, "agents of release 0.4.0 keep their tokens until they are upgraded, and so do all machines in the datacenter of such a server: "+backend.SomeOf(slices.Sorted(maps.Keys(old))))
+		out.Warnings = append(out.Warnings,
+			"agents of release 0.4.0 keep their tokens until they are upgraded, and so do all machines in the datacenter of such a server: "+
+				backend.SomeOf(slices.Sorted(maps.Keys(old))))
 	}
 	if n := len(s.invitations()); n > 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf(`%s has open invitations (%d), which a thief of the former root can intercept: `+

@@ -39,7 +39,8 @@ func (s *Ops) undoRecords(ctx context.Context, in *rpc.UndoRecordsRequest) (*rpc
 			return out, err
 		}
 	}
-	return nil, fault.Newf(fault.Conflict, "nothing was undone, because the records of DNS zone %s keep changing or conflict with newer ones: stop the writer of those records, and repeat the undo", dnszone.Display(in.Zone))
+	return nil, fault.Newf(fault.Conflict, "nothing was undone, because the records of DNS zone %s keep changing or conflict with newer "+
+		"ones: stop the writer of those records, and repeat the undo", dnszone.Display(in.Zone))
 }
 
 // attemptUndo plans and performs the undo. refused holds the record sets that the zone rejected in earlier attempts, with the reasons.

@@ -125,7 +125,9 @@ func (s *Replicator) checkReleases(out *promotion.Outcome) error {
 	slices.Sort(outdated)
 	slices.Sort(unknown)
 	if len(outdated) > 0 {
-		return fault.Newf(fault.Conflict, `datacenter %s cannot be promoted, because these servers run an earlier release that would ignore the promotion: %s; upgrade them, or remove those that are gone for good with "consul force-leave -wan"`,
+		return fault.Newf(fault.Conflict, "datacenter %s cannot be promoted, "+
+			"because these servers run an earlier release that would ignore the promotion: %s; "+
+			`upgrade them, or remove those that are gone for good with "consul force-leave -wan"`,
 			s.Config.Datacenter, backend.SomeOf(outdated))
 	}
 	if len(unknown) > 0 {
@@ -253,7 +255,9 @@ func (s *Replicator) takeOver(ctx context.Context, before, p promotion.Promotion
 	}
 	reply, err := s.sendPromotions(ctx, out.Former, &rpc.ExchangeRequest{History: h})
 	if err == nil && reply.Primary != p.Datacenter {
-		return fault.Newf(fault.Conflict, "datacenter %s was not promoted, because %s did not accept the promotion and has %.80q as its primary; repeat the command", p.Datacenter, out.Former, reply.Primary)
+		return fault.Newf(fault.Conflict,
+			"datacenter %s was not promoted, because %s did not accept the promotion and has %.80q as its primary; repeat the command",
+			p.Datacenter, out.Former, reply.Primary)
 	}
 	if err == nil {
 		err = s.copyOnce(ctx)

@@ -49,7 +49,9 @@ func warnOfUnreportedKinds(out *promotion.Outcome, replies map[string]*rpc.Excha
 		}
 	}
 	if len(silent) > 0 && !out.Handover {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("release 0.3.0 leads or relays for %s, so objects that %s lacks may be deleted there without a file; save a snapshot there first", backend.SomeOf(silent), out.Datacenter))
+		out.Warnings = append(out.Warnings, fmt.Sprintf("release 0.3.0 leads or relays for %s, "+
+			"so objects that %s lacks may be deleted there without a file; save a snapshot there first",
+			backend.SomeOf(silent), out.Datacenter))
 	}
 }
 
@@ -90,7 +92,9 @@ func (s *Replicator) warnOfRights(ctx context.Context, out *promotion.Outcome, t
 		}
 	}
 	if len(lacks) > 0 {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("the token lacks %s for all names, so %s cannot copy all config entries and DNS zones with it; unless its servers have a replication token, run on each: consul acl set-agent-token replication SECRET",
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the token lacks %s for all names, "+
+			"so %s cannot copy all config entries and DNS zones with it; unless its servers have a replication token, run on each: "+
+			"consul acl set-agent-token replication SECRET",
 			strings.Join(lacks, ", "), out.Former))
 	}
 	return nil

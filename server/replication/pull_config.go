@@ -39,7 +39,8 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	known := map[[2]string]*configentry.Entry{}
 	partial := s.lacksPolicies(out)
 	if partial && !s.partial {
-		s.Log.Warn("config entries come from the primary datacenter through a server of an older release, so the copies of traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", s.Primary()))
+		s.Log.Warn("config entries come from the primary datacenter through a server of an older release, "+
+			"so the copies of traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", s.Primary()))
 	}
 	s.partial = partial
 	// An older server that relays the call omits these entries, so their absence does not mean that they were deleted.

@@ -72,7 +72,8 @@ func (s *Replicator) primaryKeys(ctx context.Context, index uint64) ([]*dnszone.
 
 func (s *Replicator) warnOfKeys() {
 	if s.keyWarning.Allow(keyWarningInterval) {
-		s.Log.Warn("TSIG keys are not copied from the primary datacenter, so they permit no transfers here, and a promotion would lose them: give the token in acl.tokens.replication the permission acl:write",
+		s.Log.Warn("TSIG keys are not copied from the primary datacenter, so they permit no transfers here, "+
+			"and a promotion would lose them: give the token in acl.tokens.replication the permission acl:write",
 			zap.String("primary", s.Primary()))
 	}
 }

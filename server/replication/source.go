@@ -114,7 +114,9 @@ func (p *Source) ask(ctx context.Context) (*rpc.PrimaryReply, error) {
 	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: to, Consistency: rpc.Consistent}}
 	out, err := rpc.Call(ctx, p.s.Remote, rpc.StatusPrimary, in)
 	if err == nil && out.DataID == "" && p.Expected() != "" {
-		return nil, fault.Newf(fault.Unavailable, "the primary datacenter %s runs release 0.2.0 or older, which this server cannot replicate from: upgrade its servers", to.Datacenter)
+		return nil, fault.Newf(fault.Unavailable,
+			"the primary datacenter %s runs release 0.2.0 or older, which this server cannot replicate from: upgrade its servers",
+			to.Datacenter)
 	}
 	return out, err
 }

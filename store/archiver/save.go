@@ -102,7 +102,8 @@ func (a *Archiver) checkRoom(reserve, n int64) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the disk of %s has %d MiB of free space, and backups leave %d MiB to raft: free up space, or set snapshots.path to another disk", a.deps.DataDir, free>>20, reserve>>20)
+	return fmt.Errorf("the disk of %s has %d MiB of free space, and backups leave %d MiB to raft: "+
+		"free up space, or set snapshots.path to another disk", a.deps.DataDir, free>>20, reserve>>20)
 }
 
 // checkRaftRoom returns an error unless the data directory has room to double in size. Store.Save makes raft write a snapshot to

@@ -25,7 +25,8 @@ should keep its queries unless another one is ready. It needs no token on loopba
 agent:read from elsewhere.
 
 Exit code 0: ready or stale; 2: down; 1: the state is unknown.`).WithClient(false).WithResult()
-	up := c.Flags.Bool("up", false, "Print nothing, and exit with 0 for ready or stale and otherwise with 1, as a container's health check should. This needs no token at any address, and no server.")
+	up := c.Flags.Bool("up", false, "Print nothing, and exit with 0 for ready or stale and otherwise with 1, "+
+		"as a container's health check should. This needs no token at any address, and no server.")
 	return c.DoWithClient(func(client *api.Client) error {
 		ctx, cancel := context.WithTimeout(context.Background(), stateTimeout)
 		defer cancel()

@@ -114,7 +114,9 @@ func (who asker) nextStep(path string, reason fault.Reason, text string) string 
 	case text == acl.ErrNoToken().Error() && who.own != nil:
 		return `The servers do not know the token of root's commands. "sudo consul doctor" says whether the machine is revoked.`
 	case text == acl.ErrNoToken().Error():
-		return "The token is mistyped, deleted, expired, or local to another datacenter. Check -token, -token-file, CONSUL_HTTP_TOKEN and CONSUL_HTTP_TOKEN_FILE.\nOn an enrolled machine, a command with sudo needs no token."
+		return "The token is mistyped, deleted, expired, or local to another datacenter. " +
+			"Check -token, -token-file, CONSUL_HTTP_TOKEN and CONSUL_HTTP_TOKEN_FILE.\n" +
+			"On an enrolled machine, a command with sudo needs no token."
 	case reason != fault.MissingPermission:
 		return ""
 	case who.emptyToken:

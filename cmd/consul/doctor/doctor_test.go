@@ -287,7 +287,8 @@ func TestPlantedFaults(t *testing.T) {
 		"no inodes": {func(w *ward) {
 			w.m.room = func(string) (room, error) { return room{bytes: 5 << 40, files: 3}, nil }
 		}, "data", Fault, "free inodes for 3 files", "df -i"},
-		"an empty mark":      {func(w *ward) { w.write(w.dir+"/raft/mark", "") }, "data", Fault, "raft/mark is empty", "only if this is the only server, start it from a backup"},
+		"an empty mark": {func(w *ward) { w.write(w.dir+"/raft/mark", "") },
+			"data", Fault, "raft/mark is empty", "only if this is the only server, start it from a backup"},
 		"interrupted writes": {func(w *ward) { w.write(w.dir+"/.node-id.tmp-17", "") }, "data", Advice, "1 temporary files", "-delete"},
 		"no data directory":  {func(w *ward) { w.dir += "/a/b" }, "data", Fault, "neither", "install -d"},
 		"an old certificate": {func(w *ward) {

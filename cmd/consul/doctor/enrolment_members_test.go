@@ -43,7 +43,8 @@ func TestTwinsAreNamed(t *testing.T) {
 	})
 	p.hasLeader = true
 	p.components(t.Context())
-	if len(p.found) != 1 || findings(p.found)[0].Level != Fault || !strings.Contains(fmt.Sprint(findings(p.found)), "web-1, at 10.0.0.1:8301 and at 10.0.0.2:8301") {
+	if len(p.found) != 1 || findings(p.found)[0].Level != Fault ||
+		!strings.Contains(fmt.Sprint(findings(p.found)), "web-1, at 10.0.0.1:8301 and at 10.0.0.2:8301") {
 		t.Errorf("got %v, want a fault with the node and both addresses", findings(p.found))
 	}
 }

@@ -43,5 +43,7 @@ func (p *checker) lastResorts(ctx context.Context) {
 	}
 	slices.Sort(services)
 	p.found.Add(condition.LastResortDeregisters,
-		`LastResort = "critical" keeps the failing instances of %s in the answers only until DeregisterCriticalServiceAfter deregisters them; their programs must then register them again`, summary.Few(slices.Compact(services)).Phrase(3))
+		`LastResort = "critical" keeps the failing instances of %s in the answers `+
+			"only until DeregisterCriticalServiceAfter deregisters them; their programs must then register them again",
+		summary.Few(slices.Compact(services)).Phrase(3))
 }

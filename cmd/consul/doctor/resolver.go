@@ -75,7 +75,8 @@ func (p *checker) localResolver(ctx context.Context) {
 	r := p.resolver(servers, at, domain)
 	if r == nil {
 		cure := fmt.Sprintf(
-			"install dnsmasq and write into /etc/dnsmasq.d/consul.conf:\n%s\nor set ports { dns = 53 } and recursors for the agent, and write into /etc/resolv.conf:\nnameserver %s",
+			"install dnsmasq and write into /etc/dnsmasq.d/consul.conf:\n%s\n"+
+				"or set ports { dns = 53 } and recursors for the agent, and write into /etc/resolv.conf:\nnameserver %s",
 			dnsmasqLine(at, domain), at.Addr())
 		if slices.ContainsFunc(servers, netip.Addr.IsLoopback) {
 			cure = fmt.Sprintf("let this machine's own resolver forward %s to %s; docs/guides/forwarding.md has the lines for unbound and BIND", domain, at)

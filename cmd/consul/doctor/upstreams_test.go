@@ -27,7 +27,8 @@ func TestUpstreams(t *testing.T) {
 	}
 	want := []Finding{
 		{Check: "upstreams", Level: Fault, Text: "the recursor 10.0.0.1:53 does not answer: i/o timeout"},
-		{Check: "upstreams", Level: Advice, Text: "the DNS server 10.0.0.3:53 (for a.example, b.example) gave no usable answer to the probe: the server answered REFUSED"},
+		{Check: "upstreams", Level: Advice,
+			Text: "the DNS server 10.0.0.3:53 (for a.example, b.example) gave no usable answer to the probe: the server answered REFUSED"},
 		{Check: "upstreams", Level: Advice, Text: "the DNS server 127.0.0.1:8600 (for a.example) is this agent itself, and is left out"},
 		{Check: "upstreams", Level: OK, Text: "1 of 4 upstream DNS servers answer, the slowest in 12.0 ms"},
 	}

@@ -184,7 +184,8 @@ func TestAssumptions(t *testing.T) {
 		code               int
 		want               []string // a leading ! negates
 	}{
-		{args: "-from-zone=b web.service.consul", want: []string{"node none, availability zone b", "90% dc1 b n3", "n1 web 10.1.0.1:80 datacenter nearer instances serve"}},
+		{args: "-from-zone=b web.service.consul",
+			want: []string{"node none, availability zone b", "90% dc1 b n3", "n1 web 10.1.0.1:80 datacenter nearer instances serve"}},
 		{args: "-from-addr=192.0.2.7 web.service.consul", want: []string{"node none, availability zone b", "90% dc1 b n3"}},
 		{args: "-from-addr=nowhere web.service.consul", code: 1, want: []string{"must be an IP address"}},
 		{args: "-from-zone=b web db", code: 1, want: []string{"need a DNS name"}},

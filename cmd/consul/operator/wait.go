@@ -188,7 +188,8 @@ func (o observer) missingServers(q *api.QueryOptions, state *api.AutopilotState,
 	if o.voters == 0 {
 		if absent, ok := o.absentServers(q, state, datacenter); ok {
 			for _, name := range absent {
-				missing = append(missing, fmt.Sprintf(`server %s is enrolled, but not in the cluster (if it is gone for good, run "consul revoke %s")`, name, shell.Args(name)))
+				missing = append(missing, fmt.Sprintf(`server %s is enrolled, but not in the cluster (if it is gone for good, run "consul revoke %s")`,
+					name, shell.Args(name)))
 			}
 			return missing
 		}

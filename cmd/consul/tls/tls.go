@@ -43,7 +43,8 @@ func tlsCACommand(a *command.App) *command.Command {
 
 func tlsCertCommand(a *command.App) *command.Command {
 	return a.Parent("consul tls cert <subcommand> [options]", "Creates certificates",
-		"Creates certificates that are signed by the certificate authority.\n\n    consul tls cert create -server\n    consul tls cert create -client\n    consul tls cert create -cli")
+		"Creates certificates that are signed by the certificate authority.\n\n    consul tls cert create -server\n"+
+			"    consul tls cert create -client\n    consul tls cert create -cli")
 }
 
 func tlsCACreateCommand(a *command.App) *command.Command {

@@ -185,7 +185,8 @@ func (r *Restore) compareEntries(ctx context.Context, k Kind) (*Plan, error) {
 	needsIDs := slices.Contains([]string{"policies", "roles", "binding-rules", "queries"}, k.Name)
 	replaces := r.Prune && p.Count(Create) > 0 && p.Count(Extra) > 0
 	if r.Old && replaces && needsIDs {
-		return nil, fmt.Errorf("-prune would delete %s, but release 0.2.0 cannot create the archived ones under their IDs: upgrade this agent and all servers first", k.Name)
+		return nil, fmt.Errorf("-prune would delete %s, but release 0.2.0 cannot create the archived ones under their IDs: "+
+			"upgrade this agent and all servers first", k.Name)
 	}
 	if !r.Prune {
 		blockTakenNames(p)
