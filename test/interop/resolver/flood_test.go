@@ -39,7 +39,11 @@ func partlySilent(t *testing.T) (addr string) {
 	return c.LocalAddr().String()
 }
 
-// flood sends 2,000 queries a second from an address of its own until ctx is done.
+// floodRate is well above the 2,000 lookups a second that one silent domain can start, so its queue is full within seconds.
+// At exactly that rate, the queue and its memory would grow for minutes before they reach their limit.
+const floodRate = 3000
+
+// flood sends floodRate queries a second from an address of its own until ctx is done.
 func flood(ctx context.Context, t *testing.T, to, format string) (sent int) {
 	c, err := (&net.Dialer{LocalAddr: &net.UDPAddr{IP: net.IPv4(127, 1, 3, 1)}}).DialContext(ctx, "udp", to)
 	if err != nil {
@@ -49,7 +53,7 @@ func flood(ctx context.Context, t *testing.T, to, format string) (sent int) {
 	defer c.Close()
 	began, tick := time.Now(), time.NewTicker(5*time.Millisecond)
 	for ; ctx.Err() == nil; <-tick.C {
-		for ; sent < int(2000*time.Since(began).Seconds()); sent++ {
+		for ; sent < int(floodRate*time.Since(began).Seconds()); sent++ {
 			_ = (&dns.Conn{Conn: c}).WriteMsg(new(dns.Msg).SetQuestion(fmt.Sprintf(format, sent), dns.TypeA)) // the other client notices a dead agent
 		}
 	}
