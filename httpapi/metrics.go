@@ -21,7 +21,7 @@ func (s *Server) measure(rt edge.Route, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
 		next.ServeHTTP(w, r)
-		s.finished(rt, path, r, time.Since(start))
+		s.finished(&rt, path, r, time.Since(start))
 	})
 }
 
@@ -29,7 +29,7 @@ func (s *Server) measure(rt edge.Route, next http.Handler) http.Handler {
 // stack of blocking queries.
 //
 //go:noinline
-func (s *Server) finished(rt edge.Route, path metrics.Label, r *http.Request, took time.Duration) {
+func (s *Server) finished(rt *edge.Route, path metrics.Label, r *http.Request, took time.Duration) {
 	if slices.Contains(rt.Methods, r.Method) {
 		s.deps.Metrics.Timer(metrics.APIHTTP, metrics.Label{Name: "method", Value: r.Method}, path).Observe(took)
 	}

@@ -178,43 +178,8 @@ func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 // wrap returns the handler of a route. It checks the method and turns results and errors
 // into responses.
 func (s *Server) wrap(rt edge.Route) http.Handler {
-	methods := strings.Join(rt.Methods, ",")
-	allow := "OPTIONS," + methods
-	wrong := allow
-	if bareOptions(rt) {
-		wrong = methods
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h := w.Header()
-		edge.SetHeaders(h, "Vary", "Accept-Encoding", aclPolicyHeader, s.aclPolicy())
-		if s.config().TranslateWANAddrs {
-			h.Set("X-Consul-Translate-Addresses", "true")
-		}
-		switch {
-		case r.Method == http.MethodOptions:
-			h.Set("Allow", allow)
-			h.Set("Content-Type", "application/json")
-			if bareOptions(rt) {
-				s.answer(w, r, struct{}{})
-				return
-			}
-			w.WriteHeader(http.StatusOK)
-			return
-		case !slices.Contains(rt.Methods, r.Method):
-			h.Set("Allow", wrong)
-			edge.Plain(w, http.StatusMethodNotAllowed, "method "+r.Method+" not allowed")
-			return
-		}
-		if isWrite(rt, r) && !writeAllowed(s.config().WriteFrom, r.RemoteAddr) {
-			edge.Plain(w, http.StatusForbidden, "HTTP write requests from this address are denied (http_config.allow_write_http_from)")
-			return
-		}
-		if err := checkShape(rt, r); err != nil {
-			s.fail(w, r, err)
-			return
-		}
-		if err := rt.CheckWrite(h, r); err != nil {
-			s.fail(w, r, err)
+		if !s.admit(&rt, w, r) {
 			return
 		}
 		if r.Method == http.MethodGet {
@@ -225,17 +190,62 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 		}
 		r = edge.WithToken(r, s.deps.Tokens.Default())
 		r = s.withOrigin(r)
-		v, err := s.handle(rt, w, r)
+		v, err := s.handle(&rt, w, r)
 		if err != nil {
 			s.fail(w, r, err)
 			return
 		}
-		s.logWarnings(r, warning.From(h))
+		s.logWarnings(r, warning.From(w.Header()))
 		if _, done := v.(edge.SentResponse); done {
 			return
 		}
 		s.answer(w, r, v)
 	})
+}
+
+// admit reports whether a request may reach the route's handler, and otherwise answers it. It is a function of its own, so that its
+// frame is not on the stack of blocking queries.
+func (s *Server) admit(rt *edge.Route, w http.ResponseWriter, r *http.Request) bool {
+	h := w.Header()
+	edge.SetHeaders(h, "Vary", "Accept-Encoding", aclPolicyHeader, s.aclPolicy())
+	if s.config().TranslateWANAddrs {
+		h.Set("X-Consul-Translate-Addresses", "true")
+	}
+	if r.Method == http.MethodOptions || !slices.Contains(rt.Methods, r.Method) {
+		s.listMethods(*rt, w, r)
+		return false
+	}
+	if isWrite(*rt, r) && !writeAllowed(s.config().WriteFrom, r.RemoteAddr) {
+		edge.Plain(w, http.StatusForbidden, "HTTP write requests from this address are denied (http_config.allow_write_http_from)")
+		return false
+	}
+	err := checkShape(*rt, r)
+	if err == nil {
+		err = rt.CheckWrite(h, r)
+	}
+	if err != nil {
+		s.fail(w, r, err)
+	}
+	return err == nil
+}
+
+// listMethods answers an OPTIONS request, or one with a method that the route lacks.
+func (s *Server) listMethods(rt edge.Route, w http.ResponseWriter, r *http.Request) {
+	allow := strings.Join(rt.Methods, ",")
+	if r.Method == http.MethodOptions || !bareOptions(rt) {
+		allow = "OPTIONS," + allow
+	}
+	w.Header().Set("Allow", allow)
+	if r.Method != http.MethodOptions {
+		edge.Plain(w, http.StatusMethodNotAllowed, "method "+r.Method+" not allowed")
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	if bareOptions(rt) {
+		s.answer(w, r, struct{}{})
+		return
+	}
+	w.WriteHeader(http.StatusOK)
 }
 
 // The log takes warningRate warnings a second after a burst, because a client may repeat its write without end.
@@ -250,9 +260,9 @@ func (s *Server) logWarnings(r *http.Request, warnings warning.List) {
 	}
 }
 
-func (s *Server) handle(rt edge.Route, w http.ResponseWriter, r *http.Request) (any, error) {
+func (s *Server) handle(rt *edge.Route, w http.ResponseWriter, r *http.Request) (any, error) {
 	if s.isRoot(r) {
-		return s.handleAsRoot(rt, w, r)
+		return s.handleAsRoot(*rt, w, r)
 	}
 	return rt.Handle(w, r)
 }

@@ -24,6 +24,9 @@ const (
 	watcherRounds = 9
 )
 
+// maxWatcherMemory limits the memory of a blocked query, as a multiple of the floor. One more page of stack exceeds it.
+const maxWatcherMemory = 2.7
+
 // BenchmarkWatchers blocks 2,000 queries on one key of a server process and changes the
 // key. It reports the memory of each blocked query, the time from the writer's answer
 // to the last query's answer, and the CPU time of each answer. The floor metrics are
@@ -53,6 +56,9 @@ func watchers(b *testing.B) {
 	bare.report(b, "floor-")
 	b.ReportMetric(float64(real.woken[watcherRounds/2])/float64(bare.woken[watcherRounds/2]), "last-woken/floor")
 	b.ReportMetric(float64(real.served.Microseconds())/(watcherRounds*manyWatchers), "CPU-us/answer")
+	if ratio := float64(real.memory) / float64(bare.memory); ratio > maxWatcherMemory {
+		b.Errorf("a blocked query takes %.2f times the floor's memory, and the limit is %v; look for larger stack frames", ratio, maxWatcherMemory)
+	}
 }
 
 // watchedKey is a server with one key, and the connections whose queries are blocked on
