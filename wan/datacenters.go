@@ -146,13 +146,13 @@ func (p *Pool) RemoteServers() (out []RemoteServer) {
 			sv.Cluster = cmp.Or(sv.Cluster, chosen.Cluster)
 			out = append(out, RemoteServer{
 				ServerMember: *sv, RTT: p.RTT(m.Name), Failed: m.Status == gossip.StatusFailed, LastLevel: p.lastLevel(m),
-				Indirect: !p.direct(*sv), Spoke: p.isSpoke(*sv), Contested: time.Now().Unix() < chosen.Contested,
+				Indirect: !p.direct(m), Spoke: p.isSpoke(m), Contested: time.Now().Unix() < chosen.Contested,
 			})
 		}
 	}
 	for _, s := range p.entering() {
 		if sv := s.remote(); !slices.ContainsFunc(out, func(listed RemoteServer) bool { return listed.ID == s.ID }) {
-			sv.Indirect, sv.Spoke = !p.direct(sv.ServerMember), sv.Spoke || p.isBranch(sv.Datacenter)
+			sv.Indirect, sv.Spoke = !p.direct(s.member()), sv.Spoke || p.isBranch(sv.Datacenter)
 			out = append(out, sv)
 		}
 	}

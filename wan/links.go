@@ -45,7 +45,7 @@ func (p *Pool) setPaths() {
 func (p *Pool) dials() bool { return p.deps.Paths != nil && p.deps.Paths.Links().Dials() }
 
 // direct reports whether this server reaches sv without a hub forwarding the connection.
-func (p *Pool) direct(sv gossip.ServerMember) bool {
+func (p *Pool) direct(sv gossip.AgentMember) bool {
 	return p.deps.Paths == nil || p.deps.Paths.Direct(sv)
 }
 
@@ -55,8 +55,8 @@ func (p *Pool) isBranch(datacenter string) bool {
 
 // isSpoke reports whether sv uses this datacenter as its hub.
 // A directly reachable branch always counts as a spoke, so that it cannot become a relay by changing its tags.
-func (p *Pool) isSpoke(sv gossip.ServerMember) bool {
-	return slices.Contains(sv.Via, p.cfg.Identity.Datacenter) || (p.isBranch(sv.Datacenter) && p.direct(sv))
+func (p *Pool) isSpoke(sv gossip.AgentMember) bool {
+	return slices.Contains(sv.Server.Via, p.cfg.Identity.Datacenter) || (p.isBranch(sv.Server.Datacenter) && p.direct(sv))
 }
 
 // hasNewBranch reports whether a branch has established a link within the last resendInterval.

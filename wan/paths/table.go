@@ -24,6 +24,19 @@ type member struct {
 	tunnels    bool // accepts gossip at its server port
 }
 
+// newMember describes m, which must be a server.
+func newMember(m gossip.AgentMember) *member {
+	sv := m.Server
+	one := &member{
+		gossip: m.AddrPort(), datacenter: sv.Datacenter, port: sv.Reach, via: sv.Via,
+		alive: m.Status == gossip.StatusAlive, tunnels: sv.Level >= capability.Federation,
+	}
+	if !gossip.IsPlaceholder(m.Addr) {
+		one.port = sv.Addr.String()
+	}
+	return one
+}
+
 // place identifies a server port as federation.Router does, by datacenter and address.
 type place struct{ datacenter, addr string }
 
@@ -45,13 +58,8 @@ func (p *Paths) SetMembers(pool []gossip.AgentMember, own []gossip.ServerMember,
 		if sv == nil {
 			continue
 		}
-		one := &member{
-			gossip: m.AddrPort(), datacenter: sv.Datacenter, port: sv.Reach, via: sv.Via,
-			alive: m.Status == gossip.StatusAlive, tunnels: sv.Level >= capability.Federation, duplicate: duplicate(sv),
-		}
-		if !gossip.IsPlaceholder(m.Addr) {
-			one.port = sv.Addr.String()
-		}
+		one := newMember(m)
+		one.duplicate = duplicate(sv)
 		id := strings.ToLower(sv.ID)
 		t.byID[id] = append(t.byID[id], one)
 		if other := t.byGossip[one.gossip]; other == nil || !other.alive {
@@ -173,10 +181,10 @@ func (p *Paths) hubsOf(t *table, m *member, depth int) (ways []hop) {
 }
 
 // Direct reports whether this server reaches the remote server sv without forwarding by a third server: either over a link, or by
-// dialing sv's address.
-func (p *Paths) Direct(sv gossip.ServerMember) bool {
-	m := p.table.Load().byPlace[place{sv.Datacenter, sv.Address()}]
-	return m == nil || p.linkTo(m) != nil || p.mayDial(m)
+// dialing sv's address. It does not use the table, because gossip may report sv before SetMembers does.
+func (p *Paths) Direct(sv gossip.AgentMember) bool {
+	m := newMember(sv)
+	return p.linkTo(m) != nil || p.mayDial(m)
 }
 
 // mayDial reports whether this server may dial the server port of the remote member m. A server that has a hub uses only its links.
