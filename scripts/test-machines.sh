@@ -1,8 +1,9 @@
 #!/bin/bash
 # test-machines.sh BINARY [OPTION...]: packages BINARY, and runs test/machines with the OPTIONs of go test. It needs root and Debian.
-# The packages of the release FROM and of 0.4.0, and a layer with the Debian packages of the machines, are cached. FORMATS may add rpm.
+# The packages of the release FROM, of 0.4.0 and of 0.5.0, and a layer with the Debian packages of the machines, are cached.
+# FORMATS may add rpm.
 set -euo pipefail
-binary=$(realpath "$1") go=${GO:-go} from=${FROM:-7364b34} formats=${FORMATS:-deb}
+binary=$(realpath "$1") go=${GO:-go} from=${FROM:-babaf26} formats=${FORMATS:-deb}
 cd "$(dirname "$0")/.."
 [ "$(id -u)" = 0 ] || { echo "test-machines: root is needed for namespaces; nothing was tested" >&2; exit 1; }
 # The mounts of this script end with it.
@@ -61,6 +62,7 @@ flock 9
 tar -C "$work/layer" --xattrs --xattrs-include='*' -xf "$layer"
 for format in $formats; do add_release "$from" "consul-former.$format"; done
 add_release 5a8391f consul-0.4.0.deb
+add_release 7364b34 consul-0.5.0.deb
 exec 9<&-
 
 cp "$binary" "$work/bin/consul" # leaves out the programs beside it

@@ -6,7 +6,7 @@ const (
 	// API is the Consul release whose interfaces this program implements.
 	API = "1.21.0"
 	// Release is this program's own version number. CHANGELOG.md has a section for each release.
-	Release = "0.6.0"
+	Release = "0.7.0"
 	// Version is the version that the program reports. Clients compare it with Consul versions, so Release is appended as semver
 	// build metadata, which comparisons ignore. A prerelease suffix would fail constraints such as ">= 1.8.0" in Nomad.
 	Version = API + "+" + Release
@@ -22,7 +22,7 @@ var (
 	BuildDate = "1970-01-01T00:00:01Z"
 )
 
-// Build returns the version and short revision, such as "1.21.0+0.6.0:0a1b2c3d", as used in
+// Build returns the version and short revision, such as "1.21.0+0.7.0:0a1b2c3d", as used in
 // gossip tags and /v1/agent/self.
 func Build() string { return Version + ":" + shortRevision() }
 

@@ -8,15 +8,15 @@ import (
 	"testing"
 )
 
-// These cases check what the client's programs get when something else on the machine is in the way. Most begin with the former release,
+// These cases check what the client's programs get when something else on the machine is in the way. Most begin with release 0.5.0,
 // because its machines must be cured by the upgrade alone.
 
 // instances is more than an answer without EDNS has.
 const instances = 8
 
-// enrolFormer returns a site whose client has turned the resolver on with the former release.
-func enrolFormer(t *testing.T, kind string) *site {
-	s := siteOfKind(t, kind, formerPackage)
+// enrolRelease5 returns a site whose client has turned the resolver on with release 0.5.0.
+func enrolRelease5(t *testing.T, kind string) *site {
+	s := siteOfKind(t, kind, release5Package)
 	s.client.run("consul enroll -file=/root/invitation -resolver")
 	return s
 }
@@ -28,7 +28,7 @@ func (s *site) upgradeClient() {
 }
 
 func lookUpEarly(t *testing.T) {
-	s := enrolFormer(t, "networkd")
+	s := enrolRelease5(t, "networkd")
 	s.server.run(fmt.Sprintf("for i in $(seq %d); do consul services register -name=web -id=web$i -address=10.1.0.$i -port=80; done", instances))
 	const lookUp = "/usr/bin/getent ahostsv4 web.service.consul."
 	getsAll := func() {
@@ -37,7 +37,7 @@ func lookUpEarly(t *testing.T) {
 	}
 	getsAll()
 
-	s.step("boot the former release with lookups before the agent")
+	s.step("boot release 0.5.0 with lookups before the agent")
 	s.client.run(file("/etc/systemd/system/consul.service.d/early.conf", "[Service]", strings.Repeat("ExecStartPre=-"+lookUp+"\n", 8)))
 	s.reboot()
 	s.upgradeClient()
@@ -59,7 +59,7 @@ func lookUpEarly(t *testing.T) {
 }
 
 func askResolvedByNSS(t *testing.T) {
-	s := enrolFormer(t, "nss-resolve")
+	s := enrolRelease5(t, "nss-resolve")
 	stopOnce := func() {
 		t.Helper()
 		s.step("stop the agent once")
@@ -76,7 +76,7 @@ func askResolvedByNSS(t *testing.T) {
 }
 
 func losePort53(t *testing.T) {
-	s := enrolFormer(t, "plain")
+	s := enrolRelease5(t, "plain")
 	s.upgradeClient()
 
 	s.step("boot with another program on port 53")
@@ -104,7 +104,7 @@ func losePort53(t *testing.T) {
 }
 
 func keepReverseNames(t *testing.T) {
-	s := enrolFormer(t, "plain")
+	s := enrolRelease5(t, "plain")
 	const companyName = "client." + defaultSearchDomain
 	s.router.run(fmt.Sprintf(`echo 'local-data-ptr: "%s %s"' >>/etc/unbound/unbound.conf; systemctl restart upstream`, s.address, companyName))
 	s.upgradeClient()

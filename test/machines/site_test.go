@@ -17,6 +17,7 @@ const (
 	presentPackage  = "/srv/consul.deb"
 	formerPackage   = "/srv/consul-former.deb"
 	release4Package = "/srv/consul-0.4.0.deb" // an upgrade converts what its flag -resolver has written
+	release5Package = "/srv/consul-0.5.0.deb" // an upgrade cures the faults of its resolver
 )
 
 // network is the prefix of a site's addresses.
