@@ -177,6 +177,7 @@ func (m *Mirror) keep(e *entry) {
 			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
 	}
 	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer
+	same.kept = true
 	e.value.Store(&same)
 	e.wake()
 	for sub := range e.relayed {
@@ -189,16 +190,24 @@ func (m *Mirror) keep(e *entry) {
 	}
 }
 
-// sweepKept resubscribes to the entries kept from a former cluster once their grace period has expired. The caller holds m.mu.
+// sweepKept finds out whether any entry is still kept from a former cluster. The names may have been registered again, or their
+// cluster may have returned. Once the window has closed, sweepKept resubscribes to the remaining entries. The caller holds m.mu.
 func (m *Mirror) sweepKept(now time.Time) {
-	if !m.restore.kept || now.Before(m.restore.until) {
+	if !m.restore.kept {
 		return
 	}
 	m.restore.kept = false
 	for _, e := range m.entries {
-		if m.awaitsReplication(e, e.actual) {
+		switch {
+		case !m.restore.inherited(e):
+		case now.Before(m.restore.until):
+			if e.value.Load().kept {
+				m.restore.kept = true
+				return
+			}
+		case m.awaitsReplication(e, e.actual):
 			m.restore.kept = true
-		} else if m.restore.inherited(e) && e.subscribed.Load() {
+		case e.subscribed.Load():
 			m.restore.kept = true // keep sweeping until the server answers
 			m.upstream.resubscribe(e)
 		}

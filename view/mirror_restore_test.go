@@ -69,6 +69,35 @@ func TestNamesOutliveTheirCluster(t *testing.T) {
 	})
 }
 
+// TestWaitEndsWithLastKeptName checks that the status awaits a restore only while some name is kept, and that a second boot of the
+// empty cluster gets the whole wait again.
+func TestWaitEndsWithLastKeptName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		full, empty := newServer(), emptyCluster()
+		full.apply(50, set("a", "w", "web", ""), set("a", "d", "db", ""))
+		net := newNetwork(full)
+		m := newMirror(t, net)
+		awaits := func() string {
+			time.Sleep(2 * time.Second)
+			return fmt.Sprint(m.Status().AwaitsRestore)
+		}
+		say(m, t, "web")
+		say(m, t, "db")
+		net.replace(empty)
+		empty.apply(4, set("a", "d", "db", ""))
+		want(t, "one of two names is registered again", awaits(), "true")
+		net.replace(full)
+		want(t, "the former cluster has returned", awaits(), "false")
+
+		net.replace(empty)
+		time.Sleep(30 * time.Minute)
+		want(t, "the subscriptions have ended", awaits(), "true")
+		want(t, "in the empty cluster again", say(m, t, "web"), "web: a/w stale")
+		empty.apply(5, set("a", "w", "web", ""))
+		want(t, "both names are registered again", awaits(), "false")
+	})
+}
+
 // TestUnchangedNameIsSavedForNewCluster checks that a restart does not keep a name for a lost cluster, if the new one has had it.
 func TestUnchangedNameIsSavedForNewCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
