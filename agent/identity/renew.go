@@ -315,7 +315,7 @@ func (k *Keeper) accept(ctx context.Context, datacenter string, peer *source, ou
 	}
 	defer k.noteClock(peer.Name, out.Clock)
 	if !k.State().Self.Server {
-		k.noteAge(peer, out.Ledger)
+		k.noteAge(peer, out)
 	}
 	if datacenter == k.State().Self.Site.Datacenter || len(k.deps.Hubs) == 0 {
 		k.deps.Rejoin(ctx, datacenter, out.Gossip)

@@ -5,9 +5,13 @@ import (
 	"time"
 
 	"consul.internal/model/trust"
+	"consul.internal/rpc/enroll"
 )
 
 // This file notices servers whose disks were put back. Package trust has the rules.
+//
+// Old keys or an old root prove that only on a server with a leader. Any other server may merely have been off, and catches up when
+// its peers return.
 
 // rootDue is how long a server may lack a root that one of its client agents has, before the status reports that.
 const rootDue = 30 * time.Second
@@ -36,16 +40,19 @@ func (k *Keeper) checkReport(s *State, peer *trust.Machine, chain []*x509.Certif
 	if !s.Ledger.IsAhead(chain) {
 		return r
 	}
-	if old, root := k.laterRoot.Load(), s.Ledger.RootID(); old == nil || old.replaced != root {
+	old, root := k.laterRoot.Load(), s.Ledger.RootID()
+	if k.deps.HasLeader() && (old == nil || old.replaced != root) {
 		k.laterRoot.Store(&laterRoot{root, peer.Name, time.Now()})
 	}
 	return trust.KeyReport{}
 }
 
-// noteAge remembers whether the last server that has answered this client agent had an older root or older keys than the agent.
-func (k *Keeper) noteAge(peer *source, answer *trust.Ledger) {
+// noteAge remembers whether the last server that has answered this client agent had a leader, and yet an older root or older keys
+// than the agent.
+func (k *Keeper) noteAge(peer *source, answer *enroll.Answer) {
 	s := k.State()
-	if s.Ledger.LAN.Report().IsAheadOf(answer.LAN, s.Ledger.LAN.Exposures) || peer.isBehind(s.Identity) {
+	older := s.Ledger.LAN.Report().IsAheadOf(answer.Ledger.LAN, s.Ledger.LAN.Exposures) || peer.isBehind(s.Identity)
+	if older && !answer.Leaderless {
 		k.olderServer.Store(&peer.Name)
 	} else {
 		k.olderServer.Store(nil)

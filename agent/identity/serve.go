@@ -83,7 +83,7 @@ func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, chain []*
 	}
 	out, err := k.answer(k.State(), peer, chain[0])
 	if err == nil {
-		out.Secrets, out.Unconfirmed = secrets, unconfirmed
+		out.Secrets, out.Unconfirmed, out.Leaderless = secrets, unconfirmed, !k.deps.HasLeader()
 	}
 	return out, err
 }

@@ -168,6 +168,7 @@
 // revocations of client agents since the image are lost.
 //
 // A server that lacks its client agent's root raises nothing, because the agent would not take its keys. It only reports the root.
+// Neither side reports a server without a leader, which may merely have been off.
 //
 // # Example
 //

@@ -65,6 +65,8 @@ type Answer struct {
 	Secrets trust.Tokens // the tokens of a new machine or a client agent, as far as they exist
 	// Unconfirmed is set if no leader has answered, so that Secrets may be older than those of the client agent.
 	Unconfirmed bool
+	// Leaderless is set for a client agent if the server knows no leader. Release 0.6.0 never sets it.
+	Leaderless bool
 	// HubContacts holds the saved addresses of the hubs, by datacenter, because the servers in Hubs may be gone.
 	HubContacts map[string][]string
 	// Held is set if Ledger has no secrets, because the asking server is behind and its site has unconfirmed claims.

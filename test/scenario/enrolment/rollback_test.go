@@ -1,10 +1,12 @@
 package enrolment_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -149,5 +151,35 @@ func TestFirstServerPutBackGetsLedger(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+// TestServerThatMissedRootIsNotPutBack lets a server that was off during a new root boot first after a power cut. It has older keys
+// than its client agent, but its disk is intact.
+func TestServerThatMissedRootIsNotPutBack(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("fra2", trust.Server, "fra")
+		f.Enrol("fra3", trust.Server, "fra")
+		f.Enrol("c", trust.Client, "fra")
+		awaitVoters(f, 30*time.Second)
+		f.Down("fra3")
+		f.Insist("fra1", "PUT /v1/enrolment/replace-root", "{}")
+		f.Eventually(time.Minute, "the gossip keys change", keysReplaced(f, "fra1", "fra2", "c"))
+		f.Down("fra1", "fra2", "c")
+
+		noClaim := every(100*time.Millisecond, func() (all error) {
+			for _, key := range []string{"c", "fra3"} {
+				status := enrolmentStatus(f, key)
+				if got := fmt.Sprint(status.Conditions()); strings.Contains(got, "put back") {
+					all = errors.Join(all, fmt.Errorf("%s reports %s", key, got))
+				}
+			}
+			return all
+		})
+		f.Up("fra3", "c")
+		f.Consistently(45*time.Second, "fra3 runs alone", noClaim)
+		f.Up("fra1", "fra2")
+		f.Consistently(15*time.Second, "the others return", noClaim)
+		wantRootOf(f, "fra1", "fra3")
 	})
 }
