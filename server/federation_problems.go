@@ -76,7 +76,8 @@ func olderDataProblems(dc string, m view.MirrorStatus) []condition.FederationPro
 	return []condition.FederationProblem{{Code: condition.RemoteDataOlder.Code, Datacenter: dc, Text: fmt.Sprintf(
 		"its data are older than what this server has seen, as after a restored disk. "+
 			"Its names stay stale until its raft index reaches %d. "+
-			`To end that now, run "consul snapshot save" and "consul snapshot restore" there`, m.Behind)}}
+			"Start all its servers, because some may have the newer data. "+
+			`Only if they were all put back, end the wait with "consul snapshot save" and "consul snapshot restore" there`, m.Behind)}}
 }
 
 // replicationProblems returns the problem of a secondary datacenter whose replication fails or is stopped.

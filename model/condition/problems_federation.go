@@ -94,7 +94,9 @@ var (
 	RemoteDataOlder = Problem{
 		Code: "remote-data-older", Topic: "wan", Severity: Degraded,
 		Meaning: "A datacenter has returned with older data than this server has seen.",
-		Remedy: do(`wait until it has caught up; to end the wait, run "%s" and "%s" there`,
+		Remedy:  do("start all its servers, because some may have the newer data"),
+		OnlyIf:  "they were all put back",
+		Final: do(`wait until it has caught up, or end the wait with "%s" and "%s" there`,
 			cmd{"consul", "snapshot", "save", "FILE"}, cmd{"consul", "snapshot", "restore", "FILE"}),
 	}
 	DuplicateDatacenter = Problem{
@@ -135,7 +137,7 @@ var (
 	ChangesSaved = Problem{
 		Code: "changes-saved", Topic: "wan", Severity: Degraded,
 		Meaning: "A datacenter has saved objects that its new primary lacks.",
-		Remedy:  do("repeat the saved changes that you need"),
+		Remedy:  do("start the servers of {PRIMARY} that are down, and then repeat the saved changes that you still need"),
 		OnlyIf:  "you need no more of them",
 		Final:   do("run in the datacenter that has the file: %s", cmd{"consul", "federation", "accept", "{PRIMARY}"}),
 	}

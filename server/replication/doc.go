@@ -198,7 +198,8 @@
 // leader or another change of primary starts a new file. If nothing is saved, there is no file. If the file cannot be written, that
 // kind is not overwritten, and its pull is retried; kinds with nothing to save go on. Both this datacenter and the primary report
 // the file as a problem until an operator runs "consul federation accept PRIMARY" here. That command neither applies nor deletes
-// the file. While replication is stopped, the command only adopts the new data ID, and the report stays.
+// the file. While replication is stopped, the command only adopts the new data ID, and the report stays. A secondary's report
+// also ends when replication has brought back every copy in the file (unreplicated_return.go).
 //
 // # DNS zones (unreplicated_zone.go, base.go)
 //

@@ -39,9 +39,13 @@ func objectsOf[T any](items []T, describe func(T) object) objects {
 func (list objects) byKey() map[promotion.Sum]object {
 	all := map[promotion.Sum]object{}
 	for o := range list {
-		all[promotion.SumOf([]byte(string(o.kind)+" "+o.id))] = o
+		all[keyOf(o.kind, o.id)] = o
 	}
 	return all
+}
+
+func keyOf(kind promotion.Kind, id string) promotion.Sum {
+	return promotion.SumOf([]byte(string(kind) + " " + id))
 }
 
 func (list objects) empty() bool {

@@ -69,6 +69,7 @@ func (s *puller) pull(ctx context.Context, k kind, index uint64) (uint64, error)
 	switch {
 	case err == nil:
 		err = s.noteCopied(ctx, k.id)
+		s.dismissReturned(ctx, k.id)
 	case errors.Is(err, fault.Denied) && k.filtered:
 		err = errors.Join(err, s.noteMissing(ctx, k.id))
 	}

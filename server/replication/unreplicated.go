@@ -45,6 +45,8 @@ type unreplicatedChange struct {
 	// Inherited is set if this datacenter may have received the object rather than written it. The new primary started with another
 	// version of the object, which may be older or newer.
 	Inherited bool `json:",omitempty"`
+	// Sum is the hash of the local version, by which the leader notices that the primary has that version again.
+	Sum promotion.Sum `json:",omitempty,string"`
 }
 
 const (
@@ -72,7 +74,8 @@ func unreplicated(ours, theirs map[promotion.Sum]object, ourBase, theirBase prom
 		case theirs[key].content == 0:
 			change = "created"
 		}
-		changes = append(changes, unreplicatedChange{o.kind, o.id, change, o.value, inherited != nil && inherited[key] == ours[key].content})
+		sum := ours[key].content
+		changes = append(changes, unreplicatedChange{o.kind, o.id, change, o.value, inherited != nil && inherited[key] == sum, sum})
 	}
 	return changes
 }

@@ -20,6 +20,8 @@ import (
 // unreplicatedFile is the file to which this leader adds each kind's unreplicated changes. Each change of the primary begins a new one.
 type unreplicatedFile struct {
 	writing backend.Lock
+	// awaited holds, for each reported file of copies, the changes that have not come back. The lock writing guards it.
+	awaited map[promotion.SavedChanges][]awaitedChange
 
 	mu      sync.Mutex
 	path    string
@@ -103,13 +105,15 @@ func (s *Replicator) savedFiles() []promotion.SavedChanges {
 func (s *Replicator) describeSaved(saved promotion.SavedChanges) string {
 	text := fmt.Sprintf("changes of the former primary %s were never copied and are undone (%d, of which %d are deletions or revocations)",
 		s.Config.Datacenter, saved.Changes, saved.Deletions)
+	advice := "repeat those that you need"
 	if saved.Copies {
+		advice = "first start the primary's servers that are down, which may bring them back; otherwise " + advice
 		text = fmt.Sprintf("%s has replaced or deleted copies that differed from its new or rebuilt primary (%d, which may be newer or older)",
 			s.Config.Datacenter, saved.Changes)
 	}
 	return fmt.Sprintf("%s; server %s has them in %s, where those marked Inherited may be outdated; "+
-		"repeat those that you need, then run in %s: consul federation accept %s",
-		text, saved.Node, saved.File, s.Config.Datacenter, shell.Args(s.Primary()))
+		"%s, then run in %s: consul federation accept %s",
+		text, saved.Node, saved.File, advice, s.Config.Datacenter, shell.Args(s.Primary()))
 }
 
 // dismissSaved stops reporting the files of unreplicated changes as problems. It does not delete them.
@@ -120,6 +124,7 @@ func (s *Replicator) dismissSaved(ctx context.Context) error {
 	}
 	defer done()
 	s.unreplicated.begin() // use a new file next time, since the operator may delete this one
+	s.unreplicated.awaited = nil
 	if err := s.editReplica(ctx, func(r *promotion.Replica) { r.Saved = nil }); err != nil {
 		return err
 	}

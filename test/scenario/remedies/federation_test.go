@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"consul.internal/model/condition"
+	"consul.internal/model/dnszone"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
 	"consul.internal/test/lab"
+	"consul.internal/test/zones"
 )
 
 func datacenterIsLost(t *testing.T, r *record) {
@@ -95,6 +97,36 @@ func primaryLosesData(t *testing.T, r *record) {
 		o.run("2s1", o.sees("2s1", "replication-stopped").onlyIf("the copies should be replaced").command("consul federation"))
 		o.run("2s1", o.sees("2s1", "changes-saved").onlyIf("you need no more").command("consul federation"))
 		o.seesEnd("2s1", "replication-stopped", "changes-saved")
+	})
+}
+
+// primaryServerLeadsAlone lets the primary's first server lead with an early image, until the operator starts the other two.
+func primaryServerLeadsAlone(t *testing.T, r *record) {
+	withFleet(t, r, "", func(f *lab.Fleet, o *operator) {
+		s := &lab.Sites{Cluster: f.Cluster, Token: f.Root}
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		putBack := o.takeImage("fra1")
+		addServers(f, o, "fra2", "fra3")
+		s.CreateEachKind("fra1", "later")
+		soa := zones.Change(t, "set later.example. SOA ns.example. admin.example. 7 3600 600 86400 60")
+		in := &rpc.ZoneApplyRequest{Target: s.AsRoot().Target, Zone: "later.example.", Changes: []dnszone.Change{soa}}
+		lab.Insist(s, "fra1", rpc.ZoneApply, in) // the serial in this record differs after the return
+		f.WantNode("ams1", "fra1", "fra")
+		f.Settle()
+		o.Down("fra2", "fra3")
+		putBack()
+
+		older := o.sees("ams1", "remote-data-older")
+		wantNoText(t, older.first().text, "restore")
+		older.first().says("start all its servers")
+		older.onlyIf("they were all put back").says("consul snapshot restore")
+		o.sees("ams1", "changes-saved").first().says("start the servers of fra that are down")
+		o.run("ams1", restartAgent)
+		o.sees("ams1", "changes-saved")
+		o.Up("fra2", "fra3")
+		o.seesEnd("ams1", "remote-data-older", "changes-saved")
+		f.Insist("ams1", "GET /v1/config/service-defaults/later", "")
+		wantNoText(t, o.status("ams1"), "later.example")
 	})
 }
 

@@ -44,6 +44,7 @@ var scenarios = []struct {
 	{"hub is revoked", hubIsRevoked, "hub-lost", ""},
 	{"running hub is revoked", runningHubIsRevoked, "", "datacenter-lost"},
 	{"primary loses data", primaryLosesData, "replication-stopped changes-saved", ""},
+	{"primary server leads alone", primaryServerLeadsAlone, "", "remote-data-older changes-saved"},
 	{"former primary returns", formerPrimaryReturns, "promotion-not-followed changes-saved", ""},
 	{"promoted datacenter loses data", promotedDatacenterLosesData, "primary-lost-data", ""},
 	{"second cluster joins", secondClusterJoins, "duplicate-datacenter", ""},
@@ -66,7 +67,7 @@ var notRun = map[string]string{
 	"the command needs the user consul":      "data-missing",
 	"not yet provoked": `servers-without-data data-of-other-user data-unreadable root-expires server-may-follow-thief tls-off
 		tls-file-invalid certificate-invalid authority-expires certificate-expires remote-server-stopped remote-names-refused
-		remote-data-older followed-block-differs followed-token-expires`,
+		followed-block-differs followed-token-expires`,
 }
 
 func codes(list string) (all []condition.Code) {
