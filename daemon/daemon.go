@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/agent"
@@ -58,6 +59,8 @@ type Options struct {
 	Network Network
 	// Clock measures how old data is; nil uses the system clock.
 	Clock boottime.Clock
+	// WallClock gives a leader's new log entries their time; nil uses the system clock.
+	WallClock func() time.Time
 	// Lookup resolves the hosts of retry_join; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 	// Host supplies the machine's addresses. The zero value disables watching for address changes.

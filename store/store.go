@@ -41,6 +41,8 @@ type Deps struct {
 	Feed func(changefeed.Batch)
 	// Clock measures the age of the state and the read lease; nil means the system clock.
 	Clock boottime.Clock
+	// WallClock gives a leader's new log entries their time; nil means the system clock.
+	WallClock func() time.Time
 	// Address looks up a server's current address in the gossip pool. If it finds none, the
 	// address in raft's configuration is used.
 	Address func(id raft.ServerID) (string, bool)
@@ -325,7 +327,7 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 // newNode creates the store's raft instance. The instance receives no messages until runNode is called.
 func (s *Store) newNode(f raftDeps, at resumePoint) (*node, error) {
 	d := f.transport.(*transport.Guard)
-	cached, err := raft.NewLogCache(cachedEntries, d.Watch(tracedLog{f.logs, &s.lineage}))
+	cached, err := raft.NewLogCache(cachedEntries, d.Watch(s.withWallClock(tracedLog{f.logs, &s.lineage})))
 	if err != nil {
 		return nil, err
 	}
