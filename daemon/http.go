@@ -36,6 +36,9 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 	if d.opts.Network != nil {
 		deps.Listen = d.opts.Network.Listen
 	}
+	if d.store != nil {
+		deps.GiveWay = d.store.Forks().GiveWay
+	}
 	if d.backups != nil {
 		deps.Backups = d.backups
 	}

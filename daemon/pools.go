@@ -34,6 +34,7 @@ func (d *Daemon) newPools() *pools.Pools {
 		Unsynced:    func() bool { return d.present.Load() && d.local.ReportUnsynced() },
 		Sync:        func() { d.local.SyncSoon() },
 		AddressLost: d.addressLost,
+		MayBeCopy:   d.mayBeCopy,
 		FlushDNS:    d.flushDNS,
 		ServersSet:  func() { d.leaves.RetryAgent() },
 		NewServer:   func() { d.local.SyncNow() },

@@ -11,6 +11,7 @@ import (
 	"consul.internal/gossip"
 	"consul.internal/internal/metrics"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/lineage"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/aclops"
@@ -193,6 +194,9 @@ func (d *Daemon) startBackups(life context.Context) {
 	})
 }
 
+// mayBeCopy reports whether this agent is a server that stays out of its cluster, and may be a copy of another one.
+func (d *Daemon) mayBeCopy() bool { return d.store != nil && d.store.Forks().MayBeCopy() }
+
 // raftCandidates returns the servers in the LAN pool as candidates for raft membership.
 func (d *Daemon) raftCandidates() []store.Candidate {
 	servers := d.pools.Servers()
@@ -261,8 +265,8 @@ func (p peers) Stats(ctx context.Context, id string) (*rpc.RaftStatsReply, error
 	return rpc.Call(ctx, p.d.router.To(id), rpc.RaftStats, &rpc.RaftStatsRequest{})
 }
 
-func (p peers) History(ctx context.Context, id string, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
-	return rpc.Call(ctx, p.d.router.To(id), rpc.RaftHistory, in)
+func (p peers) History(ctx context.Context, m lineage.Machine, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
+	return rpc.Call(ctx, p.d.router.At(m.ID, m.Address), rpc.RaftHistory, in)
 }
 
 func (p peers) Sum(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {

@@ -72,6 +72,9 @@ type Deps struct {
 	Token func() string
 	// Gate checks what goes to other datacenters. It is nil unless this is an enrolled server.
 	Gate *border.Gate
+	// MayBeCopy reports whether this server may be a copy of another one. Its calls then reach no other server of its datacenter,
+	// so that it cannot change its original's catalog entry. It is optional.
+	MayBeCopy func() bool
 	// ClusterSize returns the number of members in the datacenter.
 	ClusterSize func() int
 	Logger      *zap.Logger

@@ -23,6 +23,14 @@ func (r *Router) Identify(ctx context.Context, sv Server, listed bool) (clusterI
 	return out.ClusterID, out.HasID
 }
 
+// At is like To for the server of this datacenter at an address. That need not be the listed address of the ID, if the server was copied.
+func (r *Router) At(id, addr string) rpc.Caller {
+	if sv, listed := r.ownServers().find(id); listed && sv.Addr == addr {
+		return r.To(id)
+	}
+	return r.Unlisted(Server{ID: id, Addr: addr, Datacenter: r.cfg.Datacenter})
+}
+
 // Unlisted returns a Caller for a server that was not passed to SetServers. Each call dials a new connection.
 func (r *Router) Unlisted(sv Server) rpc.Caller { return unlistedCaller{r, sv} }
 

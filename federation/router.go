@@ -309,7 +309,7 @@ func (r *Router) round(ctx context.Context, t *task) error {
 				}
 			}
 		}
-		if errors.Is(err, fault.Unknown) || !t.mayAsk() {
+		if errors.Is(err, fault.Unknown) || !t.mayAsk() || (r.deps.MayBeCopy != nil && r.deps.MayBeCopy()) {
 			return err // try the local server again first: there may be a new leader
 		}
 	}

@@ -193,6 +193,8 @@ type Deps struct {
 	// Displaces reports whether a node (claimant) may take over the name of a live member at another address (holder), given the
 	// tags of both. It must not block or call the pool. WAN pool only.
 	Displaces func(claimant, holder map[string]string) bool
+	// MayBeCopy reports whether this node may be a copy of another one. It then does not take its name back from a twin. It is optional.
+	MayBeCopy func() bool
 	// Network defaults to the operating system's network if nil.
 	Network Network
 	// Wrap returns the network that the pool uses in place of Network. WAN pool only.

@@ -56,10 +56,12 @@ type memberFilter struct {
 	byID   map[string]string // node ID to name
 	self   int64             // latest start time seen in gossip about this node
 	logged map[string]time.Time
-	// Every key of contests is also a key of byName.
+	// Every key of contests is also a key of byName, or this node's name.
 	contests map[string]contest
 	// twin is the last address at which a process with this node's ID has claimed this node's name.
 	twin netip.AddrPort
+	// elsewhere is like twin, but may also be the address of an earlier run of this node.
+	elsewhere netip.AddrPort
 }
 
 func newMemberFilter(cfg Config, check func(Member) error, log *zap.Logger) *memberFilter {
@@ -226,7 +228,9 @@ func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 	if existing.Name == f.name {
 		if parseStart(now) > parseStart(was) { // otherwise it may be old gossip about an earlier run
 			f.twin = m.AddrPort()
+			f.noteClaim(fromNode(existing, was), f.twin, moveSilence)
 		}
+		f.elsewhere = m.AddrPort()
 		notify.Signal(f.reannounce)
 		return
 	}

@@ -55,6 +55,7 @@ type Pool struct {
 
 	unanswered func(netip.AddrPort) // may be nil
 	beacon     func(payload []byte) // may be nil
+	mayBeCopy  func() bool          // may be nil
 
 	prober   *prober
 	changed  chan struct{}                   // wakes the Joiner on member events
@@ -111,7 +112,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		deps.Network = deps.Wrap(deps.Network)
 	}
 	p := &Pool{
-		system: system, unanswered: deps.Unanswered, beacon: deps.Beacon,
+		system: system, unanswered: deps.Unanswered, beacon: deps.Beacon, mayBeCopy: deps.MayBeCopy,
 		cfg: cfg, log: deps.Logger, network: deps.Network, queue: newQueue(), tags: ownTags{m: maps.Clone(cfg.Tags)},
 		joining: make(chan struct{}, 1), changed: make(chan struct{}, 1), queried: make(chan struct{}, 1),
 		requests: make(chan *serf.Query, maxRequests), handlers: deps.Requests,
@@ -362,6 +363,7 @@ func (p *Pool) defendAddress() {
 	for {
 		select {
 		case <-p.filter.reannounce:
+			p.deferToOriginal()
 			p.reannounce()
 		case <-p.ctx.Done():
 			return

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"consul.internal/internal/sleep"
 )
 
 // Two processes that claim one member's name are twins, such as a machine and its clone. With the same node ID, each takes the
@@ -35,7 +37,7 @@ type contest struct {
 
 // noteClaim records that the process at claimant has claimed the name of a member. The caller holds f.mu.
 func (f *memberFilter) noteClaim(holder Member, claimant netip.AddrPort, silence time.Duration) {
-	if f.byName[holder.Name] == nil { // drop ends the contests of members only
+	if f.byName[holder.Name] == nil && holder.Name != f.name { // drop ends the contests of members only
 		return
 	}
 	addresses := [2]netip.AddrPort{holder.AddrPort(), claimant}
@@ -48,19 +50,37 @@ func (f *memberFilter) noteClaim(holder Member, claimant netip.AddrPort, silence
 	f.contests[holder.Name] = c
 }
 
-// Twins returns the other members whose names are claimed by two running processes, sorted by name.
+// Twins returns the members, this one included, whose names are claimed by two running processes, sorted by name.
 func (p *Pool) Twins() (all []Twins) {
 	f := p.filter
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for name, c := range f.contests {
 		r := f.byName[name]
-		if c.claims >= twinClaims && time.Now().Before(c.ends) && r.id == c.holder && r.status == StatusAlive {
+		holds := name == f.name || (r.id == c.holder && r.status == StatusAlive)
+		if c.claims >= twinClaims && time.Now().Before(c.ends) && holds {
 			all = append(all, Twins{name, c.addresses})
 		}
 	}
 	slices.SortFunc(all, func(a, b Twins) int { return cmp.Compare(a.Name, b.Name) })
 	return all
+}
+
+// deferToOriginal returns when this node is not, or no longer, a possible copy. A copy first shows its claim to the other holder of
+// its name, which then takes the name back. Gossip would not tell it, because the members send to the copy's address.
+func (p *Pool) deferToOriginal() {
+	if p.mayBeCopy == nil || !p.mayBeCopy() {
+		return
+	}
+	p.filter.mu.Lock()
+	original := p.filter.elsewhere
+	p.filter.mu.Unlock()
+	p.tasks.Go(func() { p.exchangeWith(original) })
+	for p.mayBeCopy() {
+		if !sleep.For(p.ctx, time.Second) {
+			return
+		}
+	}
 }
 
 // YieldToTwin gives up this node's name if a twin with the same node ID is running, and returns the twin's address.

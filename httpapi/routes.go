@@ -105,6 +105,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Put("/v1/operator/raft/compare", opr.raftCompare).Takes(edge.OwnBare()),
 		edge.Get("/v1/operator/raft/configuration", opr.raftConfiguration),
 		edge.Get("/v1/operator/raft/forks", opr.raftForks),
+		edge.Put("/v1/operator/raft/give-way", opr.raftGiveWay).Takes(edge.Own[giveWayBody](fields.RefuseAll, "dry-run")),
 		edge.On("/v1/operator/raft/peer", opr.raftPeer, http.MethodDelete).Takes(edge.Bare()),
 		edge.On("/v1/operator/raft/transfer-leader", opr.raftTransferLeader, http.MethodPost).Takes(edge.Bare()),
 		edge.Get("/v1/operator/usage", opr.usage),

@@ -33,6 +33,7 @@ import (
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
+	"consul.internal/model/lineage"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/steer"
@@ -87,6 +88,8 @@ type Deps struct {
 	Connect connect.Deps
 	// Configuration compares the agent's running configuration with its files. It is nil if the agent has no command line, as in tests.
 	Configuration func() condition.Configuration
+	// GiveWay makes this server drop its raft history for another one. It is nil on a client agent.
+	GiveWay func(ctx context.Context, dry bool) (*lineage.Handover, error)
 	// Enrolment returns the machine's enrolment status. It is nil unless identity_dir is set.
 	Enrolment func() trust.Status
 	// Confirm ends what that status reports under a code. It is nil unless identity_dir is set.

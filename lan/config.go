@@ -59,6 +59,8 @@ type Deps struct {
 	Sync func()
 	// Beacon receives the beacons that arrive at the gossip port; see gossip.Deps.
 	Beacon func(payload []byte)
+	// MayBeCopy reports whether this agent must leave its name to a twin; see gossip.Deps.
+	MayBeCopy func() bool
 	// Requests holds the handlers for requests from other members; see gossip.Deps.Requests.
 	Requests map[string]func(payload []byte)
 }

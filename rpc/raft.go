@@ -125,6 +125,8 @@ type RaftHistoryRequest struct {
 	Target
 	ClusterID string
 	Lineage   lineage.Lineage
+	HasLeader bool `cbor:",omitempty"` // see lineage.Server
+	HasRival  bool `cbor:",omitempty"` // the caller knows of another history, or has stopped because of one
 	// Dropped is set while the caller's reply would contain a DroppedHistory.
 	Dropped bool `cbor:",omitempty"`
 }
@@ -137,6 +139,7 @@ type RaftHistoryReply struct {
 	Epoch     uint64
 	Dropped   *DroppedHistory `cbor:",omitempty"` // nil unless the cluster has yet to exceed a history that this server has dropped
 	Report    lineage.Report
+	Dismissed []string `cbor:",omitempty"` // the IDs of the rivals that an operator has removed at this server's side
 }
 
 // DroppedHistory says how far a dropped history had come. Agents and name servers may have seen these numbers.
@@ -147,7 +150,7 @@ type DroppedHistory struct {
 
 // RaftForksReply lists the servers that have something to report.
 type RaftForksReply struct {
-	Servers condition.Each[lineage.Report]
+	Servers lineage.Reports
 }
 
 // Conditions returns the faults that the servers report.

@@ -70,6 +70,9 @@ func (s *Server) poolForceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) 
 	if err := s.Authorize(ctx, in.Target, acl.Operator, "", acl.Write); err != nil {
 		return nil, err
 	}
+	if err := s.Store.Forks().Dismiss(ctx, in.Node); err != nil {
+		return nil, err
+	}
 	return new(rpc.Empty), s.deps.Pools.ForceLeave(ctx, in)
 }
 

@@ -35,7 +35,7 @@ func (s *Server) raftDemote(ctx context.Context, in *rpc.RaftDemoteRequest) (*rp
 
 // raftHistory tells another server which history of the data this one holds.
 func (s *Server) raftHistory(_ context.Context, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
-	return s.Store.Forks().Answer(in), nil
+	return s.Store.Forks().Answer(in)
 }
 
 // raftForks collects the servers' reports on second histories. It needs no leader, because two histories may both lack one.

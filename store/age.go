@@ -47,7 +47,7 @@ func (p *progress) raise(t time.Time) {
 // noteCommitted records the commit index in a leader's message.
 func (s *Store) noteCommitted(term, index uint64) {
 	n := s.node.Load()
-	if n == nil || term < n.CurrentTerm() {
+	if n == nil || term < n.CurrentTerm() || s.forks.stop.isStopped() {
 		return
 	}
 	p := &s.progress

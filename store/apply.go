@@ -73,9 +73,6 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 	if !s.IsLeader() {
 		return nil, 0, s.notLeader()
 	}
-	if err := s.forks.checkWrite(); err != nil {
-		return nil, 0, err
-	}
 	var now int64
 	if t.ChangesHealth() && s.state.UsesWarmup() {
 		now = time.Now().UnixMilli()

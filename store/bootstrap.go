@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/lineage"
 	"consul.internal/rpc"
 	"consul.internal/store/disklog"
 )
@@ -24,7 +25,8 @@ import (
 type Peers interface {
 	Pledge(ctx context.Context, id string, in *rpc.PledgeRequest) (*rpc.PledgeReply, error)
 	Stats(ctx context.Context, id string) (*rpc.RaftStatsReply, error)
-	History(ctx context.Context, id string, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error)
+	// History asks the server at an address, because a copy of a server has the same ID.
+	History(ctx context.Context, m lineage.Machine, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error)
 	Sum(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error)
 }
 

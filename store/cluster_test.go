@@ -19,6 +19,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/lineage"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
 )
@@ -282,15 +283,15 @@ func (l labPeers) Stats(_ context.Context, id string) (*rpc.RaftStatsReply, erro
 	return nil, errLost
 }
 
-func (l labPeers) History(_ context.Context, id string, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
-	s := l.reach(id)
+func (l labPeers) History(_ context.Context, m lineage.Machine, in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
+	s := l.reach(m.ID)
 	switch {
-	case s == nil:
+	case s == nil || s.machine() != m:
 		return nil, errLost
-	case id == l.former:
+	case m.ID == l.former:
 		return nil, fault.Newf(fault.NotFound, "unknown operation")
 	}
-	return s.Forks().Answer(in), nil
+	return s.Forks().Answer(in)
 }
 
 func (l labPeers) Sum(ctx context.Context, id string, in *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {

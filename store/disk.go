@@ -75,7 +75,7 @@ func (d *disk) open(ctx context.Context) (r replayResult, err error) {
 		return r, err // Store.refetch decides whether the views get what could be read
 	}
 	d.state.ReleaseFeed()
-	r.lineage = d.joinLineage(r.lineage, r.resumeAt.snap)
+	r.lineage, r.assumed = d.joinLineage(r.lineage, r.resumeAt.snap)
 	return r, nil
 }
 

@@ -21,9 +21,11 @@
 //	mark        the highest acknowledged index (disklog.Mark)
 //	lineage     a summary of the compacted log (lineage.go)
 //	dropped     exists while this server recovers from giving way to another history (dropped.go)
+//	stopped     exists while this server waits for the servers of a later history (stopped.go)
+//	dismissed   the servers with another history that an operator has removed (stopped.go)
 //	wal/        the log segments (hashicorp/raft-wal) and their meta file
 //	snapshots/  one file per snapshot
-//	peers.json  written by Recovery or an operator to replace the server list; used once
+//	peers.json  written by Recovery or an operator to replace the server list; used once (peers_look.go)
 //
 // Everything is verified when read: log entries, the meta file and snapshot chunks. Corrupt data is
 // never used or silently repaired. A single server fails to open, or reports the error through
@@ -38,8 +40,8 @@
 // of elections while other servers may have replaced it (see downtime.go). A leader whose transfer of
 // leadership does not end restarts its raft (see restart.go).
 //
-// A server whose disk was put back can write a second history. The servers keep the two apart, and one side saves its state and
-// gives way (see forks.go and docs/internals/old-disks.md).
+// A disk that was put back, or a recovery, can lead to a second history. The servers keep the two apart. One side saves its state and
+// gives way, or the servers stop until an operator decides (see forks.go and docs/internals/old-disks.md).
 //
 // The package does not authorize writes or implement the server's leader tasks; it runs those tasks
 // with a context that is cancelled when leadership is lost. It opens no ports, and uses the

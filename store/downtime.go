@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
+
+	"consul.internal/rpc"
 )
 
 const (
@@ -133,13 +135,14 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 	defer cancel()
 	d := &delegate{s: r.s}
 	stats := d.FetchServerStats(ctx, d.KnownServers())
-	histories, _ := r.s.forks.askAll(r.s.ctx, n, r.s.forks.describe(n))
+	histories, _ := r.s.forks.askAll(r.s.ctx, n, r.s.forks.describe(n), r.s.forks.inPool())
 	var peers []rejoinPeer
 	for _, c := range r.s.deps.Pool() {
 		if c.Status != "alive" || c.ID == r.s.cfg.NodeID {
 			continue
 		}
-		p := rejoinPeer{Candidate: c, gaveWay: histories[c.ID] != nil && histories[c.ID].Dropped != nil}
+		gaveWay := func(h *rpc.RaftHistoryReply) bool { return h.Server.ID == c.ID && h.Dropped != nil }
+		p := rejoinPeer{Candidate: c, gaveWay: slices.ContainsFunc(histories, gaveWay)}
 		if st := stats[raft.ServerID(c.ID)]; st != nil {
 			p.lastTerm, p.hasLeader = st.LastTerm, st.LastContact >= 0 && st.LastContact < n.deps.rc.HeartbeatTimeout
 		}

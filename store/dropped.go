@@ -1,11 +1,13 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
@@ -37,6 +40,48 @@ type droppedRecord struct {
 	History rpc.DroppedHistory
 	// Newest is the end of the newest log of the history that stays.
 	Newest lineage.Mark
+	// Kept is the server with that log, and Allies lists the IDs of the servers that may still hold the dropped history. They must
+	// not fill this server's log again.
+	Kept   lineage.Server `json:",omitzero"`
+	Allies []string       `json:",omitempty"`
+}
+
+func (f *Forks) setDropped(d *droppedRecord) {
+	f.dropped.Store(d)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.allies = slices.Clone(d.Allies)
+}
+
+// isAlly reports whether a server may still hold the history that this server has dropped. Once this server's log has been filled,
+// its lineage keeps that history away.
+func (f *Forks) isAlly(id string) bool {
+	f.mu.Lock()
+	listed := slices.Contains(f.allies, id)
+	f.mu.Unlock()
+	if !listed {
+		return false
+	}
+	own, _ := f.s.lineage.both()
+	d := f.dropped.Load()
+	return d != nil && own.Tip.Compare(d.Newest) < 0
+}
+
+// releaseAllies takes the servers off the list of allies that are no rivals of the kept history any more.
+func (f *Forks) releaseAllies(m *meeting) {
+	d := f.dropped.Load()
+	if d == nil {
+		return
+	}
+	kept := d.Kept
+	if i := slices.IndexFunc(m.others, func(s lineage.Server) bool { return s.ID == kept.ID && !s.Waiting }); i >= 0 {
+		kept = m.others[i] // the operator may have made that server give way too
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.allies = slices.DeleteFunc(f.allies, func(id string) bool {
+		return slices.ContainsFunc(m.others, func(s lineage.Server) bool { return s.ID == id && !lineage.Rivals(kept, s) })
+	})
 }
 
 // loadDropped reads the record of a server that was stopped after it had given way.
@@ -45,7 +90,7 @@ func (f *Forks) loadDropped() {
 	path := filepath.Join(f.s.disk.dir, droppedFile)
 	switch err := disklog.ReadSealed(path, droppedMagic, &d); {
 	case err == nil:
-		f.dropped.Store(&d)
+		f.setDropped(&d)
 		notify.Signal(f.wake)
 	case !errors.Is(err, fs.ErrNotExist):
 		f.s.logger.Warn("could not read the record of a dropped history; if answers stay stale, save a snapshot and restore it",
@@ -56,41 +101,83 @@ func (f *Forks) loadDropped() {
 // mayVote reports whether this server may vote for a candidate although its log is empty. The history that stays may need that vote.
 // It loses no write, because the candidate has all that its holders had.
 func (f *Forks) mayVote(request any) bool {
-	var candidate lineage.Mark
-	switch in := request.(type) {
-	case *raft.RequestPreVoteRequest:
-		candidate = lineage.Mark{Index: in.LastLogIndex, Term: in.LastLogTerm}
-	case *raft.RequestVoteRequest:
-		candidate = lineage.Mark{Index: in.LastLogIndex, Term: in.LastLogTerm}
-	}
+	candidate, _ := candidateOf(request)
 	d := f.dropped.Load()
 	return d != nil && candidate.Compare(d.Newest) >= 0
 }
 
-// giveWay saves this server's state, deletes its raft data, and lets the leader of the winning history fill its log. epoch is the
-// epoch of that history.
-func (f *Forks) giveWay(n *node, v lineage.Verdict, epoch uint64) {
-	s := f.s
+// GiveWay is the operator's command to save and drop this server's history for that of a rival. A dry run only describes both.
+func (f *Forks) GiveWay(ctx context.Context, dry bool) (*lineage.Handover, error) {
+	if err := f.lock(ctx); err != nil {
+		return nil, fault.Newf(fault.Unavailable, "this server is busy comparing its history with the others; try again: %w", err)
+	}
+	defer f.unlock()
+	n := f.s.node.Load()
+	if n == nil {
+		return nil, fault.Newf(fault.Conflict, `this server runs no raft, so it keeps its data; "consul doctor" says why`)
+	}
+	f.yielding.Store(!dry)
+	defer f.yielding.Store(false)
+	m := f.meet(ctx, n)
+	switch {
+	case m.verdict.Keeper == nil:
+		return nil, fault.Newf(fault.Conflict, "no server with another history answers, so this server keeps its data. "+
+			`Start the servers whose history you want to keep; "consul status" lists them`)
+	case slices.ContainsFunc(m.answers, func(r *rpc.RaftHistoryReply) bool { return r.Server.ID == m.self.ID }):
+		return nil, fault.Newf(fault.Conflict, "another machine runs with this server's node ID, so both cannot join one cluster: "+
+			"switch off the one whose history you do not keep")
+	}
+	out := &lineage.Handover{Node: f.nameIn(m, m.self.ID)}
+	for _, ally := range m.verdict.Ours[1:] {
+		out.Allies = append(out.Allies, f.nameIn(m, ally.ID))
+	}
+	slices.Sort(out.Allies)
+	out.Dropped, out.Kept = f.sides(m)
+	var err error
+	if !dry {
+		out.Saved, err = f.giveWay(n, m)
+	}
+	return out, err
+}
+
+// giveWay saves this server's state, deletes its raft data, and lets the leader of the kept history fill its log. It returns the
+// path of the saved state.
+func (f *Forks) giveWay(n *node, m *meeting) (saved string, err error) {
+	s, kept := f.s, *m.verdict.Keeper
+	d := &droppedRecord{Newest: kept.Lineage.Tip, Kept: kept, Allies: slices.Clone(m.self.Voters)}
+	for _, ally := range m.verdict.Ours {
+		d.Allies = append(d.Allies, ally.ID)
+	}
+	d.Allies = slices.DeleteFunc(d.Allies, func(id string) bool {
+		return slices.ContainsFunc(m.verdict.Theirs, func(holder lineage.Server) bool { return holder.ID == id })
+	})
+	for _, r := range m.answers {
+		if r.Server.Machine() == kept.Machine() {
+			d.History.Epoch = r.Epoch
+		}
+	}
 	on := n.deps
-	on.hideUntil = max(v.Winner.Lineage.Committed, 1)
-	err := s.bootstrapper.reset(s.ctx, on, func(old *node) error {
-		if err := f.rescue(old, v.Winner.Lineage.Tip, epoch); err != nil {
+	on.hideUntil = max(kept.Lineage.Committed, 1)
+	err = s.bootstrapper.reset(s.ctx, on, func(old *node) (err error) {
+		if saved, err = f.rescue(old, d); err != nil {
 			return err
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		clear(f.refused)
-		f.allies, f.gaveWay = v.Allies, time.Now()
-		f.doomed.Store(false)
+		clear(f.rivals)
+		f.open = lineage.Report{}
 		return nil
 	})
 	if err != nil && s.ctx.Err() == nil {
-		s.fail(fmt.Errorf("could not drop this server's history for that of the other servers; start the server again: %w", err))
+		err = fmt.Errorf("could not drop this server's history for that of the other servers; start the server again: %w", err)
+		s.fail(err)
 	}
+	notify.Signal(f.wake)
+	return saved, err
 }
 
-// rescue saves the state of the stopped raft n, and the record of it. It keeps trying until the store closes.
-func (f *Forks) rescue(n *node, newest lineage.Mark, epoch uint64) error {
+// rescue saves the state of the stopped raft n, and the record d, which it completes. It keeps trying until the store closes.
+func (f *Forks) rescue(n *node, d *droppedRecord) (path string, _ error) {
 	s := f.s
 	// The last entries may have been acknowledged, although this server does not know that they are committed.
 	s.state.HoldFeed()
@@ -100,10 +187,7 @@ func (f *Forks) rescue(n *node, newest lineage.Mark, epoch uint64) error {
 			s.fsm.Apply(&e)
 		}
 	}
-	d := &droppedRecord{Newest: newest, History: rpc.DroppedHistory{
-		Epoch: max(epoch, s.state.Cluster().Epoch), Index: n.LastIndex(), Serials: s.state.ZoneMarks(),
-	}}
-	path := ""
+	d.History = rpc.DroppedHistory{Epoch: max(d.History.Epoch, s.state.Cluster().Epoch), Index: n.LastIndex(), Serials: s.state.ZoneMarks()}
 	for warning := new(logx.Throttle); s.disk != nil; {
 		var err error
 		if path == "" {
@@ -121,14 +205,14 @@ func (f *Forks) rescue(n *node, newest lineage.Mark, epoch uint64) error {
 				zap.String("directory", s.cfg.DataDir), zap.Error(err))
 		}
 		if !sleep.For(s.ctx, saveRetry) {
-			return s.ctx.Err()
+			return "", s.ctx.Err()
 		}
 	}
-	f.dropped.Store(d)
+	f.setDropped(d)
 	s.logger.Warn("this server drops committed log entries, because the other servers hold the history that stays. "+
 		"It has saved its state; repeat the writes that only this side has acknowledged, and then move the file away",
 		zap.String("file", path))
-	return nil
+	return path, nil
 }
 
 // saveHistory writes the state to a new snapshot in the data directory, and returns its path. Raft must not be running.
@@ -171,13 +255,13 @@ func (f *Forks) savedHistories() (paths []string) {
 // exceedDropped makes the cluster's epoch, index and serials exceed those of the histories that servers have dropped. Agents,
 // secondary datacenters and name servers may have seen those, and would keep their data. It reports whether this server's own
 // dropped history is still ahead.
-func (f *Forks) exceedDropped(n *node, answers map[string]*rpc.RaftHistoryReply) (waiting bool) {
+func (f *Forks) exceedDropped(n *node, m *meeting) (waiting bool) {
 	s := f.s
 	isAhead := func(d *rpc.DroppedHistory) bool {
 		return d != nil && (d.Epoch >= s.state.Cluster().Epoch || d.Index >= s.Index())
 	}
-	for _, r := range answers {
-		if term, _ := s.leadership.established(); term == 0 || f.doomed.Load() || !isAhead(r.Dropped) {
+	for _, r := range append(slices.Clone(m.answers), m.own) {
+		if term, _ := s.leadership.established(); term == 0 || f.stop.isStopped() || m.self.Refuses(r.Server) || !isAhead(r.Dropped) {
 			continue
 		}
 		s.logger.Info("a server has dropped another history of the data; "+

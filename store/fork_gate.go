@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/fxamacker/cbor/v2"
 	"github.com/hashicorp/raft"
@@ -15,10 +14,6 @@ import (
 )
 
 // This file keeps two histories apart until one gives way. Its exported methods implement transport.Histories.
-
-// allyPause is how long a server that has given way refuses the other holders of its former history. They give way within a few
-// rounds, and must not fill this server's log again before that.
-const allyPause = 10 * time.Second
 
 // leaderLog is what a leader sends about its log.
 type leaderLog struct {
@@ -42,27 +37,47 @@ func decodeLeaderLog(raw []byte) *leaderLog {
 	return &l
 }
 
+func senderOf(h raft.RPCHeader) lineage.Machine {
+	return lineage.Machine{ID: string(h.ID), Address: string(h.Addr)}
+}
+
 // CheckSender returns an error if a server is known to hold another history.
-func (f *Forks) CheckSender(id raft.ServerID) error {
-	f.mu.Lock()
-	_, rival := f.refused[string(id)]
-	ally := slices.Contains(f.allies, string(id)) && time.Since(f.gaveWay) < allyPause
-	f.mu.Unlock()
+func (f *Forks) CheckSender(h raft.RPCHeader) error {
+	sender := senderOf(h)
+	rival := f.refuses(sender)
 	if rival {
-		f.setRefused(string(id), true) // starts a round, which also notices if that server has given way
+		f.refuse(sender, nil) // starts a round, which also notices if that server has given way
 	}
-	if rival || ally {
+	if rival || f.isAlly(sender.ID) {
 		return fmt.Errorf("server %s holds another history of the data, because a disk was put back or the cluster was recovered; "+
 			`"consul status" says what to do`, f.s.cfg.NodeID)
 	}
 	return nil
 }
 
+// CheckHeartbeat is like CheckSender. A recovered server also keeps its term from a leader with a lower one, which would step down.
+// That leader may hold another history, and only its next entries show that.
+func (f *Forks) CheckHeartbeat(in *raft.AppendEntriesRequest) error {
+	if n := f.s.node.Load(); n != nil && in.Term < n.CurrentTerm() {
+		if own, _ := f.s.lineage.both(); own.Recovery.Time != 0 {
+			return errors.New("the heartbeat has an earlier term than this recovered server")
+		}
+	}
+	return f.CheckSender(in.RPCHeader)
+}
+
+// address is like Deps.Address, but ignores the address of a rival. That machine may be a copy which has taken its original's place
+// in the gossip pool.
+func (f *Forks) address(id raft.ServerID) (string, bool) {
+	address, ok := f.s.deps.Address(id)
+	return address, ok && !f.refuses(lineage.Machine{ID: string(id), Address: address})
+}
+
 // CheckEntries returns an error unless a leader's entries continue this server's history.
 func (f *Forks) CheckEntries(in *raft.AppendEntriesRequest, sent []byte) error {
 	n := f.s.node.Load()
 	if sent == nil && n != nil && in.PrevLogEntry >= n.LastIndex() && in.PrevLogTerm >= n.CurrentTerm() {
-		return f.CheckSender(raft.ServerID(in.ID)) // the usual message of a pipeline, which replaces nothing
+		return f.CheckSender(in.RPCHeader) // the usual message of a pipeline, which replaces nothing
 	}
 	leader := decodeLeaderLog(sent)
 	entries := []lineage.Mark{{Index: in.PrevLogEntry, Term: in.PrevLogTerm}}
@@ -73,19 +88,20 @@ func (f *Forks) CheckEntries(in *raft.AppendEntriesRequest, sent []byte) error {
 		m, _ := markOf(e)
 		entries = append(entries, m)
 	}
-	return f.checkLeader(n, string(in.ID), in.Term, leader, entries)
+	return f.checkLeader(n, in.RPCHeader, in.Term, leader, entries)
 }
 
 // CheckSnapshot returns an error unless a leader's snapshot belongs to this server's history.
 func (f *Forks) CheckSnapshot(in *raft.InstallSnapshotRequest, sent []byte) error {
 	end := lineage.Mark{Index: in.LastLogIndex, Term: in.LastLogTerm}
-	return f.checkLeader(f.s.node.Load(), string(in.ID), in.Term, decodeLeaderLog(sent), []lineage.Mark{end})
+	return f.checkLeader(f.s.node.Load(), in.RPCHeader, in.Term, decodeLeaderLog(sent), []lineage.Mark{end})
 }
 
-// checkLeader judges a message of the leader id, which shows that its log contains entries. leader is nil for a pipeline, and for
+// checkLeader judges a message of a leader, which shows that its log contains entries. leader is nil for a pipeline, and for
 // release 0.5.0.
-func (f *Forks) checkLeader(n *node, id string, term uint64, leader *leaderLog, entries []lineage.Mark) error {
-	own := f.s.lineage.current(n)
+func (f *Forks) checkLeader(n *node, from raft.RPCHeader, term uint64, leader *leaderLog, entries []lineage.Mark) error {
+	self := f.server(n)
+	own := self.Lineage
 	current := term >= own.Term // raft ignores a deposed leader, whose last entries may well differ
 	contradicts := func(e lineage.Mark) bool {
 		switch {
@@ -99,20 +115,20 @@ func (f *Forks) checkLeader(n *node, id string, term uint64, leader *leaderLog, 
 		return own.Excludes(e)
 	}
 	switch {
-	case slices.ContainsFunc(entries, contradicts), leader != nil && lineage.Fork(own, leader.Lineage) > 0:
-		f.setRefused(id, true)
+	case slices.ContainsFunc(entries, contradicts), leader != nil && self.Refuses(lineage.Server{Lineage: leader.Lineage, HasLeader: true}):
+		f.refuse(senderOf(from), nil)
 	case leader == nil || !current:
 	case leader.Lineage.Tip.Index < own.Committed:
 		// Either the network has delayed this message, or the leader was resumed from an image and has not written since.
 		return errors.New("the leader's log ends before entries that this server knows to be committed")
 	default:
-		f.setRefused(id, false)
-		if err := f.CheckSender(raft.ServerID(id)); err != nil {
+		f.accept(senderOf(from))
+		if err := f.CheckSender(from); err != nil {
 			return err
 		}
 		f.s.lineage.inherit(leader.Lineage.Recovery)
 	}
-	return f.CheckSender(raft.ServerID(id))
+	return f.CheckSender(from)
 }
 
 // Installed takes over the lineage of the leader whose snapshot has replaced this server's log.
@@ -126,28 +142,23 @@ func (f *Forks) Installed(in *raft.InstallSnapshotRequest, sent []byte) {
 	f.s.lineage.save(tip.Index)
 }
 
-// checkNewServer returns an error if a server that is about to be added holds another history.
-func (f *Forks) checkNewServer(ctx context.Context, id string) error {
+// checkNewServer returns an error if the leader must not send its log to a machine.
+func (f *Forks) checkNewServer(ctx context.Context, m lineage.Machine) error {
 	n := f.s.node.Load()
 	own := f.describe(n)
-	r, err := f.ask(ctx, n, own, id)
+	r, err := f.ask(ctx, n, own, m)
 	switch {
-	case errors.Is(err, fault.NotFound): // an earlier release, which does not know the operation
+	case isUnknownOperation(err):
 		return nil
 	case err != nil:
-		return fault.Newf(fault.Unavailable, "could not ask server %s which history of the data it holds: %w", id, err)
-	case r.Server.Collides || lineage.Fork(own.Server.Lineage, r.Server.Lineage) > 0:
-		f.setRefused(id, true)
-		return fault.Newf(fault.Conflict, "server %s was not added, because it holds another history of the data; see \"consul status\"", id)
-	}
-	return nil
-}
-
-// checkWrite returns an error while this server's history is bound to be dropped.
-func (f *Forks) checkWrite() error {
-	if !f.doomed.Load() {
+		return fault.Newf(fault.Unavailable, "could not ask server %s which history of the data it holds: %w", m.ID, err)
+	case r.Server.Address != m.Address:
+		return fault.Newf(fault.Unavailable, "server %s has answered at %s, and not at %s", m.ID, r.Server.Address, m.Address)
+	case own.Server.Admits(r.Server):
 		return nil
+	case own.Server.Refuses(r.Server):
+		f.refuse(m, r)
 	}
-	return fault.Newf(fault.Unavailable, "this leader refuses writes, because other servers hold a later history of the data, "+
-		`which would replace them; "consul status" says what to do`)
+	return fault.Newf(fault.Conflict,
+		`server %s was not added, because it holds another history of the data or has begun a recovery; see "consul status"`, m.ID)
 }

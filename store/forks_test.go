@@ -177,6 +177,10 @@ func TestFirstServerPutBack(t *testing.T) {
 				}
 				epoch, index := old.State().Cluster().Epoch, old.Index()
 				l.startAll(tt.others...)
+				if len(tt.others) == 1 { // one of two servers is no majority
+					time.Sleep(10 * time.Second)
+					l.giveWay("a")
+				}
 				l.wantEnd([]int{1, 2}, []int{100}, "a")
 				l.wantSaved("a", 100)
 				if s := l.leader(); s.State().Cluster().Epoch <= epoch || s.Index() <= index {
@@ -276,6 +280,11 @@ func TestMajorityPutBack(t *testing.T) {
 			l.startAll("a", "c")
 			time.Sleep(10 * time.Second)
 			l.start("b")
+			time.Sleep(10 * time.Second)
+			if l.leader() != nil {
+				t.Error("the outgrown image leads, and so may add the empty server")
+			}
+			l.giveWay("c")
 			l.wantEnd([]int{1}, []int{2}, "c")
 			l.wantSaved("c", 2)
 		})
@@ -295,14 +304,18 @@ func TestUndecidedFork(t *testing.T) {
 		time.Sleep(time.Minute)
 		l.has("b", 2)
 		l.has("a", 100)
-		if err := l.write(101); !errors.Is(err, fault.Unavailable) || !strings.Contains(err.Error(), "later history") {
-			t.Errorf("a write to the old history: %v, want a refusal", err)
+		if _, err := l.get("a").Register(t.Context(), registration(101)); !errors.Is(err, fault.NoLeader) {
+			t.Errorf("a write to the old history: %v, want no leader", err)
 		}
 		want := []lineage.Report{
 			{Node: "a", Rivals: []string{"b"}, Missing: []string{"c"}, RefusesWrites: true},
 			{Node: "b", Rivals: []string{"a"}, Missing: []string{"c"}},
 		}
-		if got := l.get("b").Forks().Reports(t.Context()); fmt.Sprint(got) != fmt.Sprint(want) {
+		got := l.get("b").Forks().Reports(t.Context())
+		for i := range got {
+			got[i].Ours, got[i].Theirs = nil, nil
+		}
+		if fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("Reports = %+v, want %+v", got, want)
 		}
 	}
@@ -314,20 +327,27 @@ func TestUndecidedFork(t *testing.T) {
 		})
 	})
 	for keep, other := range map[string]string{"a": "b", "b": "a"} {
-		t.Run("recovery of "+keep, func(t *testing.T) {
+		t.Run("keep "+keep, func(t *testing.T) {
 			withImages(t, nil, func(t *testing.T, l imageLab) {
 				meet(t, l)
-				l.stop(keep)
-				l.recover(keep)
-				l.start(keep)
+				l.giveWay(other)
 				l.mu.Lock()
 				delete(l.nodes, "c")
 				l.mu.Unlock()
+				time.Sleep(10 * time.Second)
+				_ = l.leader().Members().RemoveServer(t.Context(), "c") // only one history has it
 				only := map[string]int{"a": 100, "b": 2}
 				l.wantEnd([]int{1, only[keep]}, []int{only[other]}, other)
 			})
 		})
 	}
+}
+
+// giveWay runs the operator's command on a server.
+func (l *lab) giveWay(id string) {
+	l.t.Helper()
+	_, err := l.get(id).Forks().GiveWay(l.t.Context(), false)
+	noError(l.t, err)
 }
 
 // recover writes peers.json for stopped servers, with these servers as the only voters.
@@ -340,7 +360,6 @@ func (l *lab) recover(ids ...string) {
 		r, err := OpenRecovery(l.nodes[id].cfg.DataDir)
 		noError(l.t, err)
 		noError(l.t, r.Write(peers))
-		noError(l.t, os.Chtimes(r.Path(), time.Now(), time.Now())) // the file system does not know fake time
 		noError(l.t, r.Close())
 	}
 }
@@ -350,13 +369,15 @@ func TestImageWithPeersFile(t *testing.T) {
 	withImages(t, nil, func(t *testing.T, l imageLab) {
 		l.stop("a")
 		l.recover("a")
-		written, putBack := time.Now(), l.image("a")
+		putBack := l.image("a")
 		l.start("a")
+		l.settled(1, time.Minute)
 		l.enlarge(2, "b", "c")
 		l.stopAll()
 		putBack()
-		noError(t, os.Chtimes(filepath.Join(l.dir, "a", "raft", peersFile), written, written)) // an image keeps the time
-		l.startAll("a", "b", "c")
+		l.start("a")
+		l.settled(1, time.Minute)
+		l.startAll("b", "c")
 		l.wantEnd([]int{1, 2}, nil, "a")
 	})
 }
@@ -418,7 +439,7 @@ func TestResumedLeader(t *testing.T) {
 		a := l.get("a")
 		n := a.node.Load()
 		own := a.lineage.current(n)
-		header := raft.RPCHeader{ID: []byte("a")}
+		header := raft.RPCHeader{ID: []byte("a"), Addr: []byte(a.machine().Address)}
 		other := &raft.Log{Index: own.Tip.Index, Term: own.Tip.Term, AppendedAt: time.Now()}
 		in := &raft.AppendEntriesRequest{RPCHeader: header, Term: own.Term, PrevLogEntry: other.Index - 1, PrevLogTerm: other.Term}
 		if err := l.get("b").forks.CheckEntries(in, a.forks.Lineage(in.PrevLogEntry)); err != nil {

@@ -93,8 +93,8 @@ func (s *Store) RunLeader(task func(context.Context)) {
 	s.leadership.tasks = append(s.leadership.tasks, task)
 }
 
-// watch tracks leadership changes until the store closes or raft is replaced. While the disk is hung or full (the gate is shut),
-// this server does not act as leader, regardless of what raft reports.
+// watch tracks leadership changes until the store closes or raft is replaced. While this server stands aside, it does not act as
+// leader, regardless of what raft reports.
 func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation, gone <-chan struct{}) {
 	ended := make(chan struct{}) // closed when the previous term's leader tasks have returned
 	close(ended)
@@ -106,7 +106,7 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 	}()
 	elected, leads := false, false
 	update := func() {
-		now := elected && !l.s.gate.IsShut()
+		now := elected && !l.s.standsAside()
 		if now == leads {
 			return
 		}
@@ -133,6 +133,8 @@ func (l *leadership) watch(notify <-chan bool, observed <-chan raft.Observation,
 		case elected = <-notify:
 			update()
 		case <-l.s.gate.Changed():
+			update()
+		case <-l.s.forks.stop.changed:
 			update()
 		case o := <-observed:
 			if o, ok := o.Data.(raft.LeaderObservation); ok && o.LeaderID != "" {
@@ -267,8 +269,12 @@ func (s *Store) Ready(ctx context.Context) error {
 // IsLeader reports whether this server believes it is the leader.
 func (s *Store) IsLeader() bool {
 	n := s.node.Load()
-	return n != nil && n.State() == raft.Leader && !s.gate.IsShut()
+	return n != nil && n.State() == raft.Leader && !s.standsAside()
 }
+
+// standsAside reports whether this server must not act as leader, because its disk is hung or full, or because it has stopped for
+// another history.
+func (s *Store) standsAside() bool { return s.gate.IsShut() || s.forks.stop.isStopped() }
 
 // CheckLeader returns a NotLeader or NoLeader error unless IsLeader is true. Unlike VerifyLeader, it asks no other server.
 func (s *Store) CheckLeader() error {
@@ -281,7 +287,7 @@ func (s *Store) CheckLeader() error {
 // leaderAddress returns the leader's address and ID, or empty strings if no leader is known.
 func (s *Store) leaderAddress() (addr, id string) {
 	n := s.node.Load()
-	if n == nil {
+	if n == nil || s.forks.stop.isStopped() {
 		return "", ""
 	}
 	a, i := n.LeaderWithID()
@@ -458,7 +464,7 @@ func (s *Store) confirmLeadership() error {
 // for are removed meanwhile, which would block all later rounds.
 func (s *Store) awaitMajority(term uint64, since time.Time) bool {
 	const recheck = 20 * time.Millisecond // polls for loss of leadership, which takes at most leaseTimeout
-	for n := s.node.Load(); n != nil && n.State() == raft.Leader && n.CurrentTerm() == term && !s.gate.IsShut(); {
+	for n := s.node.Load(); n != nil && n.State() == raft.Leader && n.CurrentTerm() == term && !s.standsAside(); {
 		if f := n.GetConfiguration(); f.Error() == nil && s.lease.confirmed(f.Configuration().Servers, term, since) {
 			return true
 		}

@@ -273,7 +273,7 @@ func (l *lease) holds() bool {
 			return false
 		}
 	}
-	return n.State() == raft.Leader && n.CurrentTerm() == term && !l.s.gate.IsShut()
+	return n.State() == raft.Leader && n.CurrentTerm() == term && !l.s.standsAside()
 }
 
 // renewAsSoleVoter takes a lease without heartbeats if this server is the only voter. It reports whether it is the only voter.

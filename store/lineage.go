@@ -2,12 +2,9 @@ package store
 
 import (
 	"errors"
-	"hash/fnv"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -29,9 +26,8 @@ func markOf(e *raft.Log) (m lineage.Mark, marked bool) {
 		m.Time = e.AppendedAt.UnixNano()
 	}
 	if e.Type == raft.LogConfiguration {
-		sum := fnv.New64a()
-		_, _ = io.WriteString(sum, strings.Join(voterIDs(raft.DecodeConfiguration(e.Data).Servers), " ")) // never fails
-		m.Voters = sum.Sum64()
+		voters := voterIDs(raft.DecodeConfiguration(e.Data).Servers)
+		m.Voters, m.Size = lineage.HashVoters(voters), len(voters)
 	}
 	return m, e.Type == raft.LogNoop || e.Type == raft.LogConfiguration // every leader begins with a no-op
 }
@@ -45,10 +41,25 @@ func voterIDs(servers []raft.Server) (ids []string) {
 	return ids
 }
 
+// voterAddresses returns the addresses of the voters among servers, by ID.
+func voterAddresses(servers []raft.Server) map[string]string {
+	addresses := map[string]string{}
+	for _, sv := range votersOf(servers) {
+		addresses[string(sv.ID)] = string(sv.Address)
+	}
+	return addresses
+}
+
+// savedLineage is the content of lineageFile.
+type savedLineage struct {
+	lineage.Lineage
+	Assumed assumedCommits `json:",omitzero"`
+}
+
 // joinLineage returns the lineage of the whole history. inLog covers the entries in the log, and snap is the newest snapshot. If
 // the file does not reach the log, as with the data of release 0.5.0, the lineage begins with what the server still has.
-func (d *disk) joinLineage(inLog lineage.Lineage, snap raft.SnapshotMeta) lineage.Lineage {
-	var saved lineage.Lineage
+func (d *disk) joinLineage(inLog lineage.Lineage, snap raft.SnapshotMeta) (lineage.Lineage, assumedCommits) {
+	var saved savedLineage
 	path := filepath.Join(d.dir, lineageFile)
 	if err := disklog.ReadSealed(path, lineageMagic, &saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.logger.Warn("could not read the summary of the compacted raft log, so this server starts a new one; check the disk",
@@ -67,11 +78,11 @@ func (d *disk) joinLineage(inLog lineage.Lineage, snap raft.SnapshotMeta) lineag
 		whole.Append(m, true)
 	}
 	whole.Tip = inLog.Tip
-	return whole
+	return whole, saved.Assumed
 }
 
-func (d *disk) saveLineage(l lineage.Lineage) error {
-	return disklog.WriteSealed(filepath.Join(d.dir, lineageFile), lineageMagic, l)
+func (d *disk) saveLineage(l lineage.Lineage, assumed assumedCommits) error {
+	return disklog.WriteSealed(filepath.Join(d.dir, lineageFile), lineageMagic, savedLineage{l, assumed})
 }
 
 // ownLineage keeps the lineage of this server's log up to date.
@@ -87,7 +98,10 @@ type ownLineage struct {
 
 // assumedCommits describes the entries that a recovery has applied without knowing them to be committed. Another survivor may have
 // different ones, and may be elected.
-type assumedCommits struct{ known, applied uint64 }
+type assumedCommits struct {
+	Known   uint64 // the last index that was known to be committed
+	Applied uint64 // the last index that the recovery has applied
+}
 
 // reset starts again from what was replayed, or installed from the leader.
 func (o *ownLineage) reset(known replayResult) {
@@ -103,18 +117,40 @@ func (o *ownLineage) current(n *node) lineage.Lineage {
 		return lineage.Lineage{}
 	}
 	committed := max(o.s.fsm.Applied(), n.CommitIndex()) // read first, so that the lineage covers it
-	restoredAt := o.s.state.Cluster().RestoredAt
-	o.mu.Lock()
-	l, assumed := o.lineage, o.assumed
-	o.mu.Unlock()
-	switch {
-	case committed <= assumed.applied:
-		committed = min(committed, assumed.known)
+	l, assumed := o.both()
+	l.Committed = o.knownCommit(l, assumed, committed)
+	l.Term = n.CurrentTerm()
+	return l
+}
+
+// replayed is like current for a log whose raft has not started. term is raft's stored term.
+func (o *ownLineage) replayed(known replayResult, term uint64) lineage.Lineage {
+	l := known.lineage
+	l.Committed, l.Term = o.knownCommit(l, known.assumed, o.s.fsm.Applied()), term
+	return l
+}
+
+// knownCommit returns the highest index of l that is really committed, given the index that raft takes for committed.
+func (o *ownLineage) knownCommit(l lineage.Lineage, assumed assumedCommits, committed uint64) uint64 {
+	switch restoredAt := o.s.state.Cluster().RestoredAt; {
+	case committed <= assumed.Applied:
+		committed = min(committed, assumed.Known)
 	case committed <= restoredAt: // raft applies a restore before it is committed; see interrupted.go
 		committed = l.LastMark(restoredAt).Index
 	}
-	l.Committed, l.Term = min(committed, l.Tip.Index), n.CurrentTerm()
-	return l
+	return min(committed, l.Tip.Index)
+}
+
+// isUntried reports whether this server has applied a recovery, and has committed nothing since.
+func (o *ownLineage) isUntried(n *node) bool {
+	l, assumed := o.both()
+	return l.Recovery.Voters != 0 && l.Recovery.Index == assumed.Applied && max(o.s.fsm.Applied(), n.CommitIndex()) <= assumed.Applied
+}
+
+func (o *ownLineage) both() (lineage.Lineage, assumedCommits) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.lineage, o.assumed
 }
 
 // change applies f to the lineage.
@@ -133,8 +169,9 @@ func (o *ownLineage) save(through uint64) {
 	o.saving.Lock()
 	defer o.saving.Unlock()
 	l := o.current(n)
+	_, assumed := o.both()
 	o.saved = max(o.saved, through, l.Committed)
-	if err := o.s.disk.saveLineage(l.Through(lineage.Mark{Index: o.saved})); err != nil {
+	if err := o.s.disk.saveLineage(l.Through(lineage.Mark{Index: o.saved}), assumed); err != nil {
 		o.s.logger.Warn("could not save the summary of the compacted raft log, which tells whether a disk was put back; "+
 			"check the disk of data_dir", zap.String("directory", o.s.disk.dir), zap.Error(err))
 	}
@@ -144,7 +181,7 @@ func (o *ownLineage) save(through uint64) {
 func (o *ownLineage) inherit(r lineage.Recovery) {
 	changed := false
 	o.change(func(l *lineage.Lineage) {
-		if changed = r.Time != 0 && r != l.Recovery; changed {
+		if changed = r.Time != 0 && !r.Same(l.Recovery); changed {
 			l.Recovery = r
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/lineage"
 	"consul.internal/rpc"
 )
 
@@ -74,10 +75,8 @@ func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) err
 		return err
 	}
 	defer end()
-	if !slices.ContainsFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == id }) {
-		if err := m.checkForeign(ctx, id); err != nil {
-			return err
-		}
+	if err := m.checkNewcomer(ctx, servers, lineage.Machine{ID: id, Address: addr}); err != nil {
+		return err
 	}
 	for _, sv := range servers {
 		if string(sv.ID) != id {
@@ -102,15 +101,26 @@ func (m Members) AddServer(ctx context.Context, id, addr string, voter bool) err
 	return m.awaitChange(ctx, n, n.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0))
 }
 
-// checkForeign returns an error if a new server belongs to another cluster, or holds another history of this one. It asks the server
-// directly, because gossip may be out of date. An unresponsive server is rejected too: it would
-// count towards the quorum without replicating anything.
-func (m Members) checkForeign(ctx context.Context, id string) error {
-	if id == m.s.cfg.NodeID {
+// checkNewcomer returns an error if a server must not be added to servers, or must not get its new address there. A machine at a new
+// address may be a copy of the member.
+func (m Members) checkNewcomer(ctx context.Context, servers []raft.Server, newcomer lineage.Machine) error {
+	i := slices.IndexFunc(servers, func(sv raft.Server) bool { return string(sv.ID) == newcomer.ID })
+	if newcomer.ID == m.s.cfg.NodeID || (i >= 0 && string(servers[i].Address) == newcomer.Address) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
+	if i < 0 {
+		if err := m.checkForeign(ctx, newcomer.ID); err != nil {
+			return err
+		}
+	}
+	return m.s.forks.checkNewServer(ctx, newcomer)
+}
+
+// checkForeign returns an error if a new server belongs to another cluster. It asks the server directly, because gossip may be out
+// of date. An unresponsive server is rejected too: it would count towards the quorum without replicating anything.
+func (m Members) checkForeign(ctx context.Context, id string) error {
 	r, err := m.s.deps.Peers.Stats(ctx, id)
 	switch {
 	case err != nil:
@@ -119,7 +129,7 @@ func (m Members) checkForeign(ctx context.Context, id string) error {
 		return fault.Newf(fault.Conflict,
 			"server %s was not added to this cluster, because it belongs to cluster %s: give it an empty data directory", id, r.ClusterID)
 	}
-	return m.s.forks.checkNewServer(ctx, id)
+	return nil
 }
 
 // isForeign reports whether cluster is the ID of another cluster.

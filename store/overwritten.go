@@ -8,7 +8,7 @@ import "go.uber.org/zap"
 // warnOverwritten logs that the leader has overwritten entries that this server had committed.
 func (s *Store) warnOverwritten(first, last uint64) {
 	if s.node.Load() == nil {
-		return // raft is not running: a recovery is rereading its own snapshot
+		return // raft is not running: a recovery is compacting the log
 	}
 	s.logger.Warn("this server drops committed log entries that its leader does not have: "+
 		"the cluster was split by a recovery. Writes that only this side has acknowledged are lost; repeat them",

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,11 +24,12 @@ import (
 )
 
 const (
-	peersFile = "peers.json"
+	peersFile = lineage.PeersFile
 	peersInfo = "peers.info"
 	// recoveryTerms is the number of terms that a recovery skips, to avoid the terms that lost servers may use if they come back
 	// and hold their own elections. raft assumes that entries with the same index and term are identical.
 	recoveryTerms = 1000
+	termKey       = "CurrentTerm" // in raft's stable store
 )
 
 // peersText is the content of peers.info, the instructions for peers.json.
@@ -47,65 +49,95 @@ each server. It lists the remaining servers, with one object for each:
 
 The node ID of a server is in the file node-id in its data directory. The
 servers then use this list as the members of the cluster, and delete the file.
+A server that finds a leader within 5 seconds of its start cancels the recovery.
 Writes that only lost servers had are lost, and some writes that were not
 acknowledged may appear.
 `
 
-// recoverPeers replaces the servers of the cluster with those that an operator has written to
-// peers.json, and deletes the file.
-func (d *disk) recoverPeers(f raftDeps, known replayResult) (replayResult, error) {
-	if err := writeOnce(filepath.Join(d.dir, peersInfo), []byte(peersText)); err != nil {
-		return known, err
-	}
+// operatorPeers is a valid peers.json.
+type operatorPeers struct {
+	path    string
+	config  raft.Configuration
+	written time.Time
+}
+
+// readPeers returns the content of peers.json, or nil if there is no such file. own is this server's address.
+func (d *disk) readPeers(known replayResult, own raft.ServerAddress) (*operatorPeers, error) {
 	path := filepath.Join(d.dir, peersFile)
 	raw, err := hclconf.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return known, nil
+		return nil, nil
 	}
 	if err == nil {
 		err = hclconf.CheckJSON(path, raw)
 	}
 	if err != nil {
-		return known, err
+		return nil, err
 	}
-	config, err := parsePeers(raw, known.config, raft.Server{ID: d.nodeID, Address: f.transport.LocalAddr()})
+	config, err := parsePeers(raw, known.config, raft.Server{ID: d.nodeID, Address: own})
 	if err != nil {
-		return known, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if known.last == 0 {
-		return known, fmt.Errorf("%s: this server has no data to recover: delete the file, and the server joins the others", path)
+		return nil, fmt.Errorf("%s: this server has no data to recover: delete the file, and the server joins the others", path)
 	}
-	d.logger.Warn("found peers.json, recovering the raft configuration from it",
-		zap.String("file", path), zap.Any("servers", config.Servers))
 	info, err := os.Stat(path)
 	if err != nil {
+		return nil, err
+	}
+	return &operatorPeers{path, config, info.ModTime()}, nil
+}
+
+// recoverPeers replaces the servers of the cluster with those that an operator has written to peers.json, and deletes the file.
+// peers_look.go has checked that the cluster needs it.
+func (s *Store) recoverPeers(f raftDeps, known replayResult) (replayResult, error) {
+	d := s.disk
+	if err := writeOnce(filepath.Join(d.dir, peersInfo), []byte(peersText)); err != nil {
 		return known, err
 	}
-	known.lineage.Recovery = lineage.Recovery{Index: known.last, Time: info.ModTime().UnixNano()}
-	known.assumed = assumedCommits{known: d.fsm.Applied(), applied: known.last}
-	if err := d.saveLineage(known.lineage); err != nil {
+	file, err := d.readPeers(known, f.transport.LocalAddr())
+	if file == nil {
 		return known, err
 	}
-	if err := raft.RecoverCluster(f.rc, d.fsm, f.logs, f.stable, f.snaps, f.transport, config); err != nil {
-		return known, fmt.Errorf("could not recover the raft configuration from %s: %w", path, err)
+	d.logger.Warn("found peers.json, recovering the raft configuration from it",
+		zap.String("file", file.path), zap.Any("servers", file.config.Servers))
+	term := currentTerm(f.stable)
+	known.assumed = assumedCommits{Known: s.lineage.replayed(known, term).Committed, Applied: known.last}
+	if voters := voterIDs(file.config.Servers); !slices.Equal(voters, voterIDs(known.config.Servers)) {
+		known.lineage.Recovery = lineage.Recovery{
+			Index: known.last, Time: cmp.Or(file.written.UnixNano(), 1), Voters: lineage.HashVoters(voters), Size: len(voters),
+		}
+	}
+	if err := d.saveLineage(known.lineage, known.assumed); err != nil {
+		return known, err
+	}
+	if err := raft.RecoverCluster(f.rc, replayedFSM{d.fsm}, f.logs, f.stable, f.snaps, f.transport, file.config); err != nil {
+		return known, fmt.Errorf("could not recover the raft configuration from %s: %w", file.path, err)
 	}
 	if d.fsm.Stopped() != nil {
 		return known, d.fsm.Stopped()
 	}
-	term, err := f.stable.GetUint64([]byte("CurrentTerm")) // key used by raft
-	if err == nil {
-		err = f.stable.SetUint64([]byte("CurrentTerm"), term+recoveryTerms)
-	}
-	if err != nil {
+	if err := f.stable.SetUint64([]byte(termKey), term+recoveryTerms); err != nil {
 		return known, err
 	}
-	if err := durable.Remove(path); err != nil {
+	if err := durable.Remove(filepath.Join(d.dir, stoppedFile), file.path); err != nil {
 		return known, err
 	}
 	d.recovered.Store(true)
 	d.logger.Info("recovered the raft configuration and deleted peers.json")
-	known.config, known.resumeAt = config, resumePoint{} // raft reads its new snapshot
+	known.config, known.resumeAt = file.config, resumePoint{} // raft reads its new snapshot
 	return known, nil
+}
+
+// replayedFSM keeps raft.RecoverCluster from reading the snapshot again. The state has it already, and DNS answers from that state.
+type replayedFSM struct{ raft.FSM }
+
+func (replayedFSM) Restore(io.ReadCloser) error { return nil }
+
+// currentTerm returns the term that raft has stored, or 0.
+func currentTerm(stable raft.StableStore) uint64 {
+	term, _ := stable.GetUint64([]byte(termKey)) // raft reads it again, and reports a failure
+	return term
 }
 
 // writeOnce writes a file unless it already has this content.

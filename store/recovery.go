@@ -14,6 +14,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/untrusted"
+	"consul.internal/model/lineage"
 	"consul.internal/store/disklog"
 )
 
@@ -103,7 +104,10 @@ func (r *Recovery) Write(servers []Peer) error {
 	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
 		return errors.Join(err, os.Remove(tmp.Name()))
 	}
-	return durable.Rename(tmp.Name(), r.Path())
+	if err := durable.Rename(tmp.Name(), r.Path()); err != nil {
+		return err
+	}
+	return durable.Remove(filepath.Join(r.dir, lineage.RefusedPeersFile)) // the next start looks for a leader again
 }
 
 // Close unlocks the data directory, so that the server can start again.

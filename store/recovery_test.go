@@ -13,7 +13,7 @@ import (
 )
 
 // TestRecoveryAndReturn recovers a cluster on one of three servers. The two others return, write
-// among themselves, and then meet it.
+// among themselves, and then meet it. The operator keeps the recovery.
 func TestRecoveryAndReturn(t *testing.T) {
 	if harness.Race {
 		t.Skip("servers change their addresses; see TestNewAddresses")
@@ -57,6 +57,8 @@ func TestRecoveryAndReturn(t *testing.T) {
 		l.start("b")
 		l.start("c")
 		time.Sleep(5 * time.Second)
+		l.giveWay("b")
+		l.giveWay("c")
 		l.settled(3, time.Minute)
 		for _, id := range l.ids() {
 			l.has(id, 1)
@@ -93,6 +95,7 @@ func TestSnapshotOfRecoveredCluster(t *testing.T) {
 		l.start("b")
 		l.start("c")
 		time.Sleep(5 * time.Second)
+		l.giveWay("b")
 		l.has("b", 10)
 		l.has("c", 10)
 		if n := faults.logs.FilterMessageSnippet("drops committed").Len(); n != 2 {

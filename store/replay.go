@@ -22,7 +22,7 @@ type replayResult struct {
 	config   raft.Configuration
 	resumeAt resumePoint
 	lineage  lineage.Lineage
-	assumed  assumedCommits // set by a recovery
+	assumed  assumedCommits
 }
 
 // replay restores the newest intact snapshot, verifies every log entry and applies the committed

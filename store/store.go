@@ -119,6 +119,12 @@ type node struct {
 // servers returns raft's latest configuration, which raft answers from memory.
 func (n *node) servers() []raft.Server { return n.GetConfiguration().Configuration().Servers }
 
+// hasLeader reports whether raft knows a leader, even if this server does not act on that.
+func (n *node) hasLeader() bool {
+	_, id := n.LeaderWithID()
+	return id != ""
+}
+
 // retire stops raft and the leader tasks, but leaves the transport open for the next raft instance.
 func (n *node) retire() error {
 	n.transport.KeepTransport()
@@ -234,7 +240,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	s.tasks.Go(s.saveRemovals)
 	if err == nil {
 		s.loadRemovals()
-		return s.startOrWait(ctx, f.withDisk(s.disk), known)
+		return s.startUnlessRecovering(ctx, f.withDisk(s.disk), known)
 	}
 	if err := s.repair(f, err); err != nil {
 		return err
@@ -253,11 +259,19 @@ func (s *Store) afterStart() {
 // newGuard wraps Deps.Transport in the guarded transport that raft uses.
 func newGuard(s *Store) *transport.Guard {
 	return transport.NewGuard(transport.Config{
-		Transport: s.deps.Transport, Gate: s.gate, Address: s.deps.Address,
-		Votes: s.bootstrapper.handleVote, Run: s.tasks.Go, Elections: s.lease,
-		Redial: s.awaitsFollower, CheckVote: s.rejoin.checkVote, Committed: s.noteCommitted, Matched: s.matched,
+		Transport: s.deps.Transport, Gate: s.gate, Address: s.forks.address,
+		Votes: s.handleVote, Run: s.tasks.Go, Elections: s.lease,
+		Redial: s.awaitsFollower, CheckVote: s.checkVote, Committed: s.noteCommitted, Matched: s.matched,
 		Clock: s.deps.Clock, Outdated: s.isOutdated, Histories: s.forks,
 	})
+}
+
+func (s *Store) checkVote(lastTerm uint64) error {
+	return errors.Join(s.rejoin.checkVote(lastTerm), s.forks.checkFloor(lastTerm))
+}
+
+func (s *Store) handleVote(call raft.RPC, hand func(raft.RPC)) {
+	s.forks.holdVote(call, func() { s.bootstrapper.handleVote(call, hand) })
 }
 
 // start starts raft from the replayed data.
@@ -265,7 +279,7 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 	d := f.transport.(*transport.Guard)
 	if s.disk != nil {
 		s.nonCommands = s.disk.log.NonCommands()
-		if known, err = s.disk.recoverPeers(f, known); err != nil {
+		if known, err = s.recoverPeers(f, known); err != nil {
 			return err
 		}
 		if err := s.disk.checkMember(known, d.LocalAddr()); err != nil {
@@ -275,6 +289,9 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 			return err
 		}
 		s.forks.loadDropped()
+	}
+	if err := s.forks.stop.load(); err != nil {
+		return err
 	}
 	s.lineage.reset(known)
 	if s.disk != nil && known.last == 0 {
@@ -308,6 +325,7 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 	if known.last > 0 {
 		s.lease.extendPromise() // this server may have acknowledged a heartbeat just before it stopped
 	}
+	s.forks.askBeforeVoting(voterIDs(known.config.Servers))
 	n, err := s.newNode(f, known.resumeAt)
 	if err != nil {
 		return err

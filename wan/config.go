@@ -94,6 +94,8 @@ type Deps struct {
 	OwnServers func() []gossip.ServerMember
 	// Cluster returns the current values for gossip.Identity.Cluster and gossip.Identity.Origin.
 	Cluster func() (id, origin string)
+	// MayBeCopy reports whether this server must leave its name to a twin; see gossip.Deps.
+	MayBeCopy func() bool
 	// Ledger returns the enrolment ledger, and a channel that is closed at its next change. It is nil unless the server is enrolled.
 	Ledger func() (*trust.Ledger, <-chan struct{})
 }

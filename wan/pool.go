@@ -61,7 +61,9 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	p.recheck = make(chan string, maxRechecks)
 	p.choices.setOwn(cfg.Identity.Cluster)
 	p.relinked = make(chan struct{}, 1)
-	pool := gossip.Deps{Logger: deps.Logger, Check: p.check, Admit: p.admit, Displaces: p.displaces, Network: deps.Network}
+	pool := gossip.Deps{
+		Logger: deps.Logger, Check: p.check, Admit: p.admit, Displaces: p.displaces, Network: deps.Network, MayBeCopy: deps.MayBeCopy,
+	}
 	if deps.Paths != nil {
 		pool.Wrap, pool.Unanswered = deps.Paths.Wrap, deps.Paths.Unanswered
 	}

@@ -63,7 +63,7 @@ the current and new server lists and asks for confirmation.
 		if len(next) > 1 {
 			c.Say("Run the same command on the other servers of the new list, then start all of them.")
 		}
-		c.Say("Keep every server that is left out off until these run. Empty its data directory, unless you want it to save its data to a file.")
+		c.Say("Keep every server that is left out off. If those servers have a leader when this one starts, it cancels the recovery.")
 		return nil
 	}
 	return c

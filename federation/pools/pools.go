@@ -65,6 +65,8 @@ type Deps struct {
 	FlushDNS func(name string) (removed int)
 	// AddressLost reports whether the agent's advertised address has disappeared from this machine.
 	AddressLost func() bool
+	// MayBeCopy reports whether this server must leave its name to a twin; see gossip.Deps.
+	MayBeCopy func() bool
 	// Trusts, Ledger and Beacon are set on an enrolled agent; see lan.ServerListDeps, wan.Deps and gossip.Deps.
 	Ledger func() (*trust.Ledger, <-chan struct{})
 	Trusts func(server string) bool
@@ -158,7 +160,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	pool, err := lan.New(cfg, lan.Deps{
 		Requests: p.requests(),
 		Unsynced: p.deps.Unsynced, Logger: p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: p.deps.Expand,
-		Sync: p.deps.Sync, Beacon: p.deps.Beacon,
+		Sync: p.deps.Sync, Beacon: p.deps.Beacon, MayBeCopy: p.deps.MayBeCopy,
 	})
 	if err != nil {
 		return err

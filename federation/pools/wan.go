@@ -34,6 +34,7 @@ func (p *Pools) openWAN(ctx context.Context) error {
 	pool, err := wan.New(p.cfg.WAN, wan.Deps{
 		Logger: p.log, Network: network, Lookup: p.deps.Lookup, Expand: p.deps.Expand, Cluster: p.deps.Cluster,
 		OwnServers: func() []gossip.ServerMember { return p.lan.Load().Servers() }, Paths: p.deps.Paths, Ledger: p.deps.Ledger,
+		MayBeCopy: p.deps.MayBeCopy,
 	})
 	if err != nil {
 		return err

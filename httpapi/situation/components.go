@@ -43,6 +43,9 @@ type Component struct {
 	Path string
 	New  func() condition.Reporter
 
+	// Leaderless is set if the route answers at once without a leader.
+	Leaderless bool
+
 	What string // the component in a sentence
 
 	topic     string
@@ -57,7 +60,7 @@ func Components() []Component {
 		{Source: AnyServer, topic: "drains", What: "the drains", read: (*reportBuilder).drains,
 			Path: "/v1/drains", New: func() condition.Reporter { return new(condition.Each[*catalog.Drain]) }},
 		{Source: AnyServer, topic: TopicServers, What: "the servers' histories", title: "The servers have had two histories",
-			read: (*reportBuilder).forks, everyName: true,
+			read: (*reportBuilder).forks, everyName: true, Leaderless: true,
 			Path: "/v1/operator/raft/forks", New: func() condition.Reporter { return new(rpc.RaftForksReply) }},
 		{Source: Agent, topic: "configuration", What: "the configuration files", title: "This agent differs from its files",
 			read: (*reportBuilder).configuration,
@@ -113,6 +116,8 @@ func (r *reportBuilder) readComponent(ctx context.Context, c Component) {
 				continue // readLeader has reported it
 			}
 			title = failingDisk
+		case found.Code == condition.RecoveryWaits.Code, found.Code == condition.RecoveryRefused.Code:
+			title = "A server has an unused recovery"
 		case found.Severity == condition.Unknown: // a component that has answered in part does not change the exit code
 			found.Severity = condition.Advice
 		}

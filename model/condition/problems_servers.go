@@ -3,7 +3,8 @@ package condition
 func serversGroup() Group {
 	return Group{"Servers and quorum", []Problem{
 		NoServer, ServerPortBlocked, NoLeader, NoElection, ServersWithoutData, ClusterNotFormed, BootstrapWaits, ServerDown,
-		EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories, HistoryOfOldRelease, HistoryDropped,
+		EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories, HistoryStopped, HistoryOfOldRelease, HistoryDropped,
+		RecoveryWaits, RecoveryRefused,
 		ServersFarApart, RoundTripsUnknown,
 	}}
 }
@@ -38,7 +39,7 @@ var (
 		Meaning: "A majority of the servers runs, but has no leader.",
 		Follows: []Code{
 			"servers-without-data", "server-disk-fails", "bootstrap-waits", "clock-differs", "certificate-not-yet-valid", "server-put-back",
-			"address-lost", "disk-full", "no-inodes",
+			"address-lost", "disk-full", "no-inodes", "two-histories", "history-stopped", "recovery-waits", "recovery-refused",
 		},
 		Remedy: do("a majority of the servers seems to run, so try again in ten seconds, " +
 			"and then read the servers' logs for refused connections (certificates, firewalls); " +
@@ -55,7 +56,10 @@ var (
 	ClusterNotFormed = Problem{
 		Code: "cluster-not-formed", Topic: "servers", Severity: Down,
 		Meaning: "The servers have never formed a cluster.",
-		Follows: []Code{"bootstrap-waits", "server-disk-fails", "disk-full", "clock-differs", "certificate-not-yet-valid", "address-lost"},
+		Follows: []Code{
+			"bootstrap-waits", "server-disk-fails", "disk-full", "clock-differs", "certificate-not-yet-valid", "address-lost",
+			"recovery-waits", "recovery-refused",
+		},
 		Remedy: do("start as many servers as bootstrap_expect says, and list them in retry_join on each; " +
 			`see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`),
 	}
@@ -73,7 +77,7 @@ var (
 	ServerDown = Problem{
 		Code: "server-down", Topic: "servers", Severity: Degraded,
 		Meaning: "A voter is down or unhealthy, so the datacenter survives fewer failures.",
-		Follows: []Code{"server-disk-fails"},
+		Follows: []Code{"server-disk-fails", "two-histories", "history-stopped", "recovery-waits", "recovery-refused"},
 		Remedy: do("start the agent there: %s; if it runs, run there: %s",
 			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"consul", "doctor"}),
 		OnlyIf: "the server is gone for good",
@@ -82,7 +86,7 @@ var (
 	EnrolledServerDown = Problem{
 		Code: "enrolled-server-down", Topic: "servers", Severity: Degraded,
 		Meaning: "An enrolled voter is down or unhealthy. It keeps its vote until it is revoked, so the datacenter survives fewer failures.",
-		Follows: []Code{"server-disk-fails", "server-refuses-server"},
+		Follows: []Code{"server-disk-fails", "server-refuses-server", "two-histories", "history-stopped", "recovery-waits", "recovery-refused"},
 		Remedy: do("start the agent there: %s; if it runs, run there: %s",
 			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"consul", "doctor"}),
 		OnlyIf: "the server is gone for good",
@@ -91,7 +95,7 @@ var (
 	ServerMissing = Problem{
 		Code: "server-missing", Topic: "servers", Severity: Degraded,
 		Meaning: "An enrolled server is not a member of the cluster.",
-		Follows: []Code{"server-disk-fails", "bootstrap-waits", "server-refuses-server"},
+		Follows: []Code{"server-disk-fails", "bootstrap-waits", "server-refuses-server", "two-histories", "recovery-refused"},
 		Remedy:  do("start the agent there: %s", cmd{"sudo", "systemctl", "start", "consul"}),
 		OnlyIf:  "the server is gone for good",
 		Final:   do("run: %s", cmd{"consul", "revoke", "-datacenter={DATACENTER}", "{NAME}"}),
@@ -110,9 +114,30 @@ var (
 	TwoHistories = Problem{
 		Code: "two-histories", Topic: "servers", Severity: Degraded,
 		Meaning: "The servers hold two histories of the data, and cannot decide between them.",
-		Remedy:  do("start {SERVERS}, and delete no data directory"),
+		Remedy:  do("start {SERVERS}, switch off any machine that is only a copy, and delete no data directory"),
 		OnlyIf:  "that is impossible or does not help",
-		Final:   do(`choose the history to keep, as "After a disk was put back" in docs/guides/recovery.md says`),
+		Final: do(`choose the history to keep, and run on each server of the other one: %s; see "Two histories" in docs/guides/recovery.md`,
+			cmd{"sudo", "consul", "operator", "raft", "give-way"}),
+	}
+	HistoryStopped = Problem{
+		Code: "history-stopped", Topic: "servers", Severity: Down,
+		Meaning: "A server seems to have been put back to an earlier image, and waits for the servers with the later history.",
+		Remedy:  do("start {SERVERS}, and delete no data directory"),
+		OnlyIf:  "they are lost for good",
+		Final:   do(`follow "Most servers are lost" in docs/guides/recovery.md on {SERVER}`),
+	}
+	RecoveryWaits = Problem{
+		Code: "recovery-waits", Topic: "servers", Severity: Degraded,
+		Meaning: "A server has a peers.json that it has not used yet.",
+		Remedy: do("if most servers run or can be started, cancel the recovery on {SERVER}: %s. Otherwise start the servers that the file lists",
+			cmd{"sudo", "rm", "{FILE}"}),
+	}
+	RecoveryRefused = Problem{
+		Code: "recovery-refused", Topic: "servers", Severity: Degraded,
+		Meaning: "A server at a new address was recovered although its cluster has a leader, so it may be a copy.",
+		Remedy:  do("if that machine is a copy of {SERVER}, stop its agent: %s", cmd{"sudo", "systemctl", "disable", "--now", "consul"}),
+		OnlyIf:  "no other machine runs, or will run, as that server",
+		Final:   do("let it rejoin: %s", cmd{"sudo", "rm", "{FILE}"}),
 	}
 	HistoryOfOldRelease = Problem{
 		Code: "history-of-old-release", Topic: "servers", Severity: Degraded,
@@ -122,7 +147,9 @@ var (
 	HistoryDropped = Problem{
 		Code: "history-dropped", Topic: "servers", Severity: Degraded,
 		Meaning: "A server has saved and dropped writes that only it had.",
-		Remedy:  do(`repeat the lost changes that you need, and then move the file out of its directory; see "After a disk was put back" in docs/guides/recovery.md`),
+		Remedy: do(`list the lost changes on {SERVER}: %s. Repeat those that you need, and then move the file out of its directory; `+
+			`see "Two histories" in docs/guides/recovery.md`,
+			cmd{"sudo", "consul", "snapshot", "restore", "-dry-run", "-only=acls,config-entries,queries,external-services,dns-zones,keys", "{FILE}"}),
 	}
 	ServersFarApart = Problem{
 		Code: "servers-far-apart", Topic: "raft", Severity: Degraded,

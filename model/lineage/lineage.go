@@ -1,21 +1,20 @@
 // Package lineage tells whether raft logs share one history, and which of two histories stays. It does no I/O.
 //
-// A server whose disk was put back to an earlier image can write a second history. docs/internals/old-disks.md describes the rule.
+// A second history arises when a server's disk is put back to an earlier image, or when a recovery leaves out servers that go on.
+// docs/internals/old-disks.md describes the rules. Times are compared only for equality, because wall clocks jump.
 // The types are stored and sent between servers, so never rename a field.
 package lineage
 
 import (
 	"cmp"
+	"hash/fnv"
+	"io"
 	"slices"
-	"time"
+	"strings"
 )
 
-const (
-	// MaxMarks is the number of marks that a Lineage keeps. A cluster gets one for each election and each change of members.
-	MaxMarks = 512
-	// clockMargin is how far a later entry's time may lie before an earlier entry's, because a clock was corrected.
-	clockMargin = int64(10 * time.Minute)
-)
+// MaxMarks is the number of marks that a Lineage keeps. A cluster gets one for each election and each change of members.
+const MaxMarks = 512
 
 // Mark identifies a log entry. Index and term are not enough for that, because a server that was put back uses terms again.
 type Mark struct {
@@ -24,6 +23,15 @@ type Mark struct {
 	Time int64 `json:",omitempty" cbor:",omitempty"`
 	// Voters is a hash of the voters if the entry changes the members, and otherwise 0.
 	Voters uint64 `json:",omitempty" cbor:",omitempty"`
+	// Size is the number of those voters. Release 0.6.0 leaves it 0.
+	Size int `json:",omitempty" cbor:",omitempty"`
+}
+
+// HashVoters returns the value of Mark.Voters for sorted IDs.
+func HashVoters(ids []string) uint64 {
+	sum := fnv.New64a()
+	_, _ = io.WriteString(sum, strings.Join(ids, " ")) // never fails
+	return sum.Sum64()
 }
 
 // Compare orders the ends of logs as an election does.
@@ -36,10 +44,21 @@ func (m Mark) Collides(o Mark) bool {
 	return m.Compare(o) == 0 && m.Time != o.Time && m.Time != 0 && o.Time != 0
 }
 
-// Recovery records that an operator has replaced the servers with peers.json.
+// Recovery records that an operator has replaced the voters with peers.json. The zero value means no recovery.
 type Recovery struct {
 	Index uint64 // the last entry before the recovery
-	Time  int64  // when the file was written, in Unix nanoseconds; a disk image that contains the file keeps this time
+	Time  int64  // when the file was written, in Unix nanoseconds; never 0
+	// Voters and Size describe the file's voters as in a Mark, so all survivors share them. Release 0.6.0 leaves them 0.
+	Voters uint64 `json:",omitempty" cbor:",omitempty"`
+	Size   int    `json:",omitempty" cbor:",omitempty"`
+}
+
+// Same reports whether r and o are one recovery. The time decides only if release 0.6.0 has recorded one of them.
+func (r Recovery) Same(o Recovery) bool {
+	if r.Voters == 0 || o.Voters == 0 {
+		return r.Index == o.Index && r.Time == o.Time
+	}
+	return r.Index == o.Index && r.Voters == o.Voters
 }
 
 // Lineage summarises a log, including the part that was compacted. The zero value is an empty log.
@@ -104,23 +123,16 @@ func (l Lineage) LastMark(index uint64) Mark {
 }
 
 // Excludes reports whether the marks prove that entry is not part of this log. The entry must not lie beyond the tip.
+// A start with term 0 proves nothing: Through leaves one when it cuts a log before its start.
 func (l Lineage) Excludes(entry Mark) bool {
 	before := l.LastMark(entry.Index)
 	if entry.Index == l.Tip.Index {
 		before = l.Tip
 	}
-	if before.Index > 0 && (before.Term != entry.Term || before.Collides(entry)) {
-		return true
+	if before.Term > 0 {
+		return before.Term != entry.Term || before.Collides(entry)
 	}
-	next := l.Start
-	if entry.Index >= l.Start.Index {
-		later := l.between(entry.Index, l.Tip.Index)
-		if len(later) == 0 || later[0].Term != entry.Term {
-			return false // the clocks of different leaders are compared only where nothing else is known
-		}
-		next = later[0]
-	}
-	return entry.Term > next.Term || (next.Time != 0 && entry.Time > next.Time+clockMargin)
+	return entry.Index < l.Start.Index && l.Start.Term > 0 && entry.Term > l.Start.Term
 }
 
 // firstDifference returns the lowest index at which the two logs are known to differ, or 0. collides is set if both have an entry

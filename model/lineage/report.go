@@ -2,9 +2,18 @@ package lineage
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"consul.internal/model/condition"
+)
+
+// The files of a recovery, in the directory raft of a server's data.
+const (
+	PeersFile        = "peers.json"
+	RefusedPeersFile = "peers.json.refused"
 )
 
 // Report is what one server has to tell an operator about the histories of its cluster. It lists servers by node name.
@@ -12,16 +21,103 @@ type Report struct {
 	Node string
 	// Saved lists the paths of the snapshots in which this server has saved a history that it dropped.
 	Saved []string `json:",omitempty"`
-	// Rivals lists the servers that hold another history, while it is not decided which one stays.
+	// Rivals lists the servers that hold another history.
 	Rivals []string `json:",omitempty"`
-	// Missing lists the voters that could decide that.
+	// Missing lists the voters that could decide which history stays.
 	Missing []string `json:",omitempty"`
-	// RefusesWrites is set while this server's history cannot get a majority.
+	// RefusesWrites is set while this server has stopped because of another history.
 	RefusesWrites bool `json:",omitempty"`
+	// Ours and Theirs describe this server's history and the rival one. Release 0.6.0 omits them.
+	Ours, Theirs *Side `json:",omitempty"`
 	// Outdated lists the servers that have led another history, and whose release cannot give way.
 	Outdated []string `json:",omitempty"`
 	// DiskFails is set while the server cannot add to its history, because its disk is full or hangs.
 	DiskFails bool `json:",omitempty"`
+	// WaitingPeers and RefusedPeers are the paths of PeersFile and RefusedPeersFile, if these exist.
+	WaitingPeers, RefusedPeers string `json:",omitempty"`
+}
+
+// Side describes one of two histories to an operator.
+type Side struct {
+	// Servers lists the holders. A name is followed by the address if the server may be a copy, or may have one.
+	Servers []string
+	// Index and LastWrite belong to the last log entry. The time comes from the clock of that history's leader, and is zero if unknown.
+	Index     uint64
+	LastWrite time.Time `json:",omitzero"`
+	// Recovered is set if the history has come from a recovery that the other one lacks.
+	Recovered bool `json:",omitempty"`
+	// TakesWrites is set if one of the servers has a leader, and has not stopped.
+	TakesWrites bool `json:",omitempty"`
+}
+
+// Describe returns both sides of a verdict, or nil without a rival. name returns the node name of an ID.
+func (v Verdict) Describe(name func(id string) string, stopped func(Server) bool) (ours, theirs *Side) {
+	if v.Theirs == nil {
+		return nil, nil
+	}
+	describe := func(holders side, rival Server) *Side {
+		newest := holders.newest()
+		out := &Side{Index: newest.Lineage.Tip.Index, Recovered: recoveredSince(newest, rival)}
+		if at := newest.Lineage.Tip.Time; at != 0 {
+			out.LastWrite = time.Unix(0, at).UTC()
+		}
+		for _, s := range holders {
+			label := name(s.ID)
+			if s.Twin || isCopy(s, rival) {
+				label += " at " + s.Address
+			}
+			out.Servers = append(out.Servers, label)
+			out.TakesWrites = out.TakesWrites || (s.HasLeader && !stopped(s))
+		}
+		slices.Sort(out.Servers)
+		return out
+	}
+	return describe(v.Ours, side(v.Theirs).newest()), describe(v.Theirs, side(v.Ours).newest())
+}
+
+// String returns the facts as a sentence without its full stop.
+func (s *Side) String() string {
+	recovered, written, writes := "", "", "takes no writes"
+	if s.Recovered {
+		recovered = " comes from a recovery,"
+	}
+	if !s.LastWrite.IsZero() {
+		written = " of " + s.LastWrite.UTC().Format("2006-01-02 15:04:05 MST")
+	}
+	if s.TakesWrites {
+		writes = "takes writes"
+	}
+	return fmt.Sprintf("The history of %s%s ends with write %d%s, and %s", list(s.Servers), recovered, s.Index, written, writes)
+}
+
+// Handover is the result of "consul operator raft give-way", or of its dry run.
+type Handover struct {
+	Node          string
+	Dropped, Kept *Side
+	// Allies lists the other servers that hold the dropped history.
+	Allies []string
+	// Saved is the path of the snapshot with the dropped history. It is "" for a dry run.
+	Saved string `json:",omitempty"`
+}
+
+// Reports are the reports of a datacenter's servers.
+type Reports []Report
+
+// Conditions returns the faults in all reports. It lists two histories once, although each of their servers reports them.
+func (rs Reports) Conditions() (l condition.List) {
+	var covered []string
+	for _, r := range rs {
+		for _, c := range r.Conditions() {
+			if c.Code == condition.TwoHistories.Code {
+				if !slices.ContainsFunc(c.Subjects, func(name string) bool { return !slices.Contains(covered, name) }) {
+					continue
+				}
+				covered = append(covered, c.Subjects...)
+			}
+			l = append(l, c)
+		}
+	}
+	return l
 }
 
 // Conditions returns the faults in r.
@@ -29,14 +125,12 @@ func (r Report) Conditions() (l condition.List) {
 	if r.DiskFails {
 		l.Add(condition.ServerDiskFails.With(r.Node).About(r.Node), "the disk of server %s is full or hangs, so that server takes no part in the cluster", r.Node)
 	}
-	if len(r.Rivals) > 0 {
-		severity, writes := condition.Degraded, ""
-		if r.RefusesWrites {
-			severity, writes = condition.Down, "; it refuses writes meanwhile"
-		}
-		l.Add(condition.TwoHistories.As(severity).With(cmp.Or(strings.Join(r.Missing, ", "), "all servers")),
-			"server %s holds another history of the data than %s, because a disk was put back, "+
-				"and neither history has a majority of the voters%s", r.Node, strings.Join(r.Rivals, ", "), writes)
+	switch {
+	case len(r.Rivals) > 0:
+		l = append(l, r.twoHistories())
+	case r.RefusesWrites && len(r.Missing) > 0:
+		l.Add(condition.HistoryStopped.With(list(r.Missing), r.Node).About(r.Node),
+			"server %s has met another history of the data that has outgrown its own, so it refuses writes", r.Node)
 	}
 	for _, name := range r.Outdated {
 		l.Add(condition.HistoryOfOldRelease.With(name),
@@ -44,10 +138,40 @@ func (r Report) Conditions() (l condition.List) {
 			r.Node, name)
 	}
 	for _, path := range r.Saved {
-		l.Add(condition.HistoryDropped,
+		l.Add(condition.HistoryDropped.With(r.Node, path),
 			"server %s has dropped its history of the data for that of the other servers, "+
 				"because a disk was put back or the cluster was recovered. Writes, deletions and restores that only it had are undone. "+
 				"Its former state is saved there in %s", r.Node, path)
 	}
+	if r.WaitingPeers != "" {
+		l.Add(condition.RecoveryWaits.With(r.Node, r.WaitingPeers).About(r.Node),
+			"a recovery waits on server %s: %s replaces the voters when the server starts, unless it finds a leader within seconds",
+			r.Node, r.WaitingPeers)
+	}
+	if r.RefusedPeers != "" {
+		l.Add(condition.RecoveryRefused.With(r.Node, r.RefusedPeers).About(r.Node),
+			"server %s has refused its recovery, because its cluster has a leader. "+
+				"It has a new address and may be a copy, so it stays out of the cluster while %s exists", r.Node, r.RefusedPeers)
+	}
 	return l
 }
+
+func (r Report) twoHistories() condition.Condition {
+	problem := condition.TwoHistories.With(cmp.Or(list(r.Missing), "all servers"))
+	text := fmt.Sprintf("server %s holds another history of the data than %s, because a disk was put back or copied, "+
+		"or the cluster was recovered", r.Node, list(r.Rivals))
+	subjects, down := append(slices.Clone(r.Rivals), r.Node), r.RefusesWrites
+	if r.Ours != nil && r.Theirs != nil {
+		text += fmt.Sprintf(". %s. %s", r.Ours, r.Theirs)
+		subjects, down = slices.Concat(subjects, r.Ours.Servers, r.Theirs.Servers), !r.Ours.TakesWrites && !r.Theirs.TakesWrites
+	} else if down {
+		text += "; it refuses writes meanwhile"
+	}
+	if down {
+		problem = problem.As(condition.Down)
+	}
+	slices.Sort(subjects)
+	return condition.Condition{Problem: problem.About(slices.Compact(subjects)...), Text: text}
+}
+
+func list(names []string) string { return strings.Join(names, ", ") }

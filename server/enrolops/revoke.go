@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/acl"
 	"consul.internal/agent/identity"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
@@ -23,6 +24,9 @@ import (
 )
 
 func (s *Ops) revoke(ctx context.Context, in *rpc.RevokeRequest) (*rpc.RevokeReply, error) {
+	if err := s.dismissRival(ctx, in); err != nil {
+		return nil, err
+	}
 	if err := s.authorize(ctx, in.Target); err != nil {
 		return nil, err
 	}
@@ -52,6 +56,20 @@ func (s *Ops) revoke(ctx context.Context, in *rpc.RevokeRequest) (*rpc.RevokeRep
 	}
 	_, err = rpc.Call(authz.Trusted(ctx), s.Backend, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: in.Node}})
 	return out, err
+}
+
+// dismissRival lets the servers go on that have stopped for the history of the machine to revoke. They have no leader until then,
+// so any server checks the rights. The caller's retries then reach the leader.
+func (s *Ops) dismissRival(ctx context.Context, in *rpc.RevokeRequest) error {
+	if !s.Enrolled() || in.Site != "" || !s.Store.Forks().HasRival(in.Node) {
+		return nil
+	}
+	err := cmp.Or(s.CheckDatacenter(in.Target),
+		s.Authorize(ctx, in.Target, acl.ACL, "", acl.Write), s.Authorize(ctx, in.Target, acl.Operator, "", acl.Write))
+	if err != nil {
+		return err
+	}
+	return s.Store.Forks().Dismiss(ctx, in.Node)
 }
 
 // revokingNode returns a ledger in which a machine is revoked. If the machine is a server, it is first removed from raft, while

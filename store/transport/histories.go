@@ -20,8 +20,11 @@ type Histories interface {
 	// Lineage has returned, or nil.
 	CheckEntries(in *raft.AppendEntriesRequest, lineage []byte) error
 	CheckSnapshot(in *raft.InstallSnapshotRequest, lineage []byte) error
-	// CheckSender returns an error if a server is known to hold another history. It applies to all other messages.
-	CheckSender(id raft.ServerID) error
+	// CheckHeartbeat and CheckSender return an error if the sender of a heartbeat, or of any other message, may hold another history.
+	CheckHeartbeat(in *raft.AppendEntriesRequest) error
+	CheckSender(header raft.RPCHeader) error
+	// AwaitStart returns when a starting server may ask for votes.
+	AwaitStart()
 	// Installed is called when raft has installed a snapshot, before it gets the next entries.
 	Installed(in *raft.InstallSnapshotRequest, lineage []byte)
 }
@@ -53,16 +56,28 @@ func (d *Guard) checkHistory(message any) error {
 	switch in := message.(type) {
 	case *raft.AppendEntriesRequest:
 		if isHeartbeat(in) {
-			return d.cfg.Histories.CheckSender(raft.ServerID(in.ID))
+			return d.cfg.Histories.CheckHeartbeat(in)
 		}
 		//lint:ignore SA1019 see withLineage
 		return d.cfg.Histories.CheckEntries(in, lineageIn(in.RPCHeader, in.Leader))
 	case *raft.InstallSnapshotRequest:
 		return d.cfg.Histories.CheckSnapshot(in, lineageIn(in.RPCHeader, in.Leader))
 	case raft.WithRPCHeader:
-		return d.cfg.Histories.CheckSender(raft.ServerID(in.GetRPCHeader().ID))
+		return d.cfg.Histories.CheckSender(in.GetRPCHeader())
 	}
 	return nil
+}
+
+// RefuseUntil answers all messages with err until done is closed. It serves a Guard that is not open yet, so that no leader waits for it.
+func (d *Guard) RefuseUntil(done <-chan struct{}, err error) {
+	for {
+		select {
+		case call := <-d.Transport.Consumer():
+			d.refuse(call, err)
+		case <-done:
+			return
+		}
+	}
 }
 
 // refuse answers a message with an error. It reads a snapshot to its end first, because the sender reads no answer before that.

@@ -374,6 +374,7 @@ func (d *Guard) RequestVote(id raft.ServerID, addr raft.ServerAddress, in *raft.
 // RequestPreVote implements raft.WithPreVote.
 func (d *Guard) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
 	in *raft.RequestPreVoteRequest, out *raft.RequestPreVoteResponse) error {
+	d.cfg.Histories.AwaitStart()
 	t, ok := d.Transport.(raft.WithPreVote)
 	switch {
 	case !ok:

@@ -78,4 +78,6 @@ func withStubs(d Config) Config {
 // oneHistory admits every sender. The tests send nothing that its other methods would have to judge.
 type oneHistory struct{ Histories }
 
-func (oneHistory) CheckSender(raft.ServerID) error { return nil }
+func (oneHistory) CheckSender(raft.RPCHeader) error { return nil }
+
+func (oneHistory) CheckHeartbeat(*raft.AppendEntriesRequest) error { return nil }

@@ -12,6 +12,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/lineage"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/wire"
@@ -85,7 +86,7 @@ func (noPeers) Pledge(context.Context, string, *rpc.PledgeRequest) (*rpc.PledgeR
 func (noPeers) Stats(context.Context, string) (*rpc.RaftStatsReply, error) { return nil, errAlone }
 
 // History answers like release 0.5.0, so that a test can add a server by replacing Stats alone.
-func (noPeers) History(context.Context, string, *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
+func (noPeers) History(context.Context, lineage.Machine, *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
 	return nil, fault.Newf(fault.NotFound, "unknown operation")
 }
 

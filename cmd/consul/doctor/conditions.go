@@ -14,11 +14,16 @@ import (
 // show adds a component's conditions.
 func (p *checker) show(all condition.List) { p.found = append(p.found, all...) }
 
+// hasFound reports whether an earlier check has found the same condition.
+func (p *checker) hasFound(c condition.Condition) bool {
+	return slices.ContainsFunc(p.found, func(o condition.Condition) bool { return o.Code == c.Code && o.Text == c.Text })
+}
+
 // components fetches the status of several components, each from its HTTP endpoint, and reports their conditions.
 func (p *checker) components(ctx context.Context) {
 	var refused []string
 	for _, c := range situation.Components() {
-		available := p.hasLeader
+		available := p.hasLeader || (c.Leaderless && p.answers && !p.noServer)
 		if c.Source == situation.Agent {
 			available = p.self != nil
 		}
@@ -34,7 +39,7 @@ func (p *checker) components(ctx context.Context) {
 			p.found.Add(condition.AgentError, "could not check %s: %v", c.What, err)
 		case err == nil:
 			// p.upstreams checks this machine's upstreams. "consul status" reports the servers' upstreams.
-			p.show(slices.DeleteFunc(status.Conditions(), func(c condition.Condition) bool { return c.Topic == "upstreams" }))
+			p.show(slices.DeleteFunc(status.Conditions(), func(c condition.Condition) bool { return c.Topic == "upstreams" || p.hasFound(c) }))
 		}
 	}
 	if len(refused) > 0 {

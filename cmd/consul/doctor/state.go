@@ -120,6 +120,7 @@ func (p *checker) data(context.Context) {
 	p.checkWritable(dir)
 	p.checkSpace(dir)
 	p.checkDamage(dir)
+	p.checkRecovery(dir)
 	if len(p.found) == before {
 		p.found.Pass("data", "%s has no problems", dir)
 	}

@@ -13,6 +13,7 @@ func Commands() command.Set {
 		"operator raft":                 operatorRaftCommand,
 		"operator raft list-peers":      raftListPeersCommand,
 		"operator raft remove-peer":     raftRemovePeerCommand,
+		"operator raft give-way":        raftGiveWayCommand,
 		"operator raft transfer-leader": raftTransferLeaderCommand,
 		"operator usage":                operatorUsageCommand,
 		"operator usage instances":      usageInstancesCommand,
