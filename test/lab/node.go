@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing/synctest"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -29,6 +30,8 @@ type Node struct {
 	NIC    *NIC                   // optional; the agent then binds to all addresses, and watches those of NIC
 	Logs   *observer.ObservedLogs // the entries since the last start
 	Power  harness.Suspender
+	// WallClock, if set before a start, gives the log entries of this server their time while it leads.
+	WallClock func() time.Time
 
 	cluster *Cluster
 	dir     string
@@ -117,7 +120,7 @@ func (c *Cluster) open(n *Node, settings *configs.Settings, move *daemon.Move) (
 	var observed zapcore.Core
 	observed, n.Logs = observer.New(zap.InfoLevel)
 	cores := []zapcore.Core{observed, c.log}
-	opts := daemon.Options{Network: host, Lookup: c.Lookup, Host: n.System(), Clock: n.Power.Clock, Move: move}
+	opts := daemon.Options{Network: host, Lookup: c.Lookup, Host: n.System(), Clock: n.Power.Clock, WallClock: n.WallClock, Move: move}
 	if n.monitor != nil {
 		cores, opts.Monitor = append(cores, n.monitor.Core()), n.monitor.Listen
 	}

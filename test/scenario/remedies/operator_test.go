@@ -15,6 +15,7 @@ import (
 	"consul.internal/cmd/consul/federation"
 	"consul.internal/cmd/consul/machines"
 	"consul.internal/cmd/consul/members"
+	operatorcmd "consul.internal/cmd/consul/operator"
 	"consul.internal/cmd/consul/snapshot"
 	"consul.internal/cmd/consul/status"
 	"consul.internal/cmd/consul/tls"
@@ -70,7 +71,8 @@ func withSites(t *testing.T, r *record, keys string, test func(*lab.Sites, *oper
 // try runs a consul command on a machine, and answers its questions with yes. The scenarios use no names that need quotes.
 func (o *operator) try(at, line string) (exit int, output string) {
 	set := command.Join(
-		federation.Commands(), machines.Commands(), members.Commands(), snapshot.Commands(), status.Commands(), tls.Commands())
+		federation.Commands(), machines.Commands(), members.Commands(), operatorcmd.Commands(), snapshot.Commands(), status.Commands(),
+		tls.Commands())
 	n, token := o.Nodes[at], o.token
 	line, sudo := strings.CutPrefix(line, "sudo ")
 	if sudo { // root has this token on every enrolled machine
@@ -91,6 +93,10 @@ func (o *operator) try(at, line string) (exit int, output string) {
 // run executes a command on a machine once. The command must succeed.
 func (o *operator) run(at, line string) {
 	o.T.Helper()
+	if file, removes := strings.CutPrefix(line, "sudo rm "); removes {
+		o.Must(os.Remove(file))
+		return
+	}
 	switch line {
 	case startAgent:
 		o.Up(at)

@@ -24,7 +24,10 @@ var scenarios = []struct {
 	{"server is removed", serverIsRemoved, "server-missing", "two-servers"},
 	{"client loses server", clientLosesServer, "no-server", "server-port-blocked"},
 	{"empty servers wait", emptyServersWait, "bootstrap-waits", ""},
-	{"first server is put back", firstServerIsPutBack, "", "two-histories history-dropped"},
+	{"first server is put back", firstServerIsPutBack, "", "two-histories history-stopped history-dropped"},
+	{"recovery is abandoned", recoveryIsAbandoned, "recovery-waits recovery-refused", ""},
+	{"recovery boots first", recoveryBootsFirst, "two-histories", ""},
+	{"recovered server is revoked", recoveredServerIsRevoked, "", "two-histories"},
 
 	{"server disk fills", serverDiskFills, "", "server-disk-fails"},
 	{"data directory is damaged", dataDirectoryIsDamaged, "directory-open data-read-only data-owners-differ temporary-files",

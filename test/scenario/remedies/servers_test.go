@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"testing"
 
+	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/model/trust"
 	"consul.internal/test/harness"
 	"consul.internal/test/lab"
@@ -141,10 +142,19 @@ func firstServerIsPutBack(t *testing.T, r *record) {
 		f.Insist("fra1", "PUT /v1/kv/dropped", "")
 		o.Up("fra2")
 		o.sees("fra1", "two-histories").first().says("start fra3")
-		o.Up("fra3")
-		o.sees("fra1", "history-dropped").says("move the file")
+		o.Down("fra2")
+		o.sees("fra1", "history-stopped").first().says("start fra2, fra3")
+		o.Up("fra2", "fra3")
+		a := o.sees("fra1", "history-dropped")
+		a.says("move the file")
+		f.Insist("fra1", "PUT /v1/kv/later", "")
+		_, lost := o.try("fra1", a.command("consul snapshot restore"))
+		wantText(o.T, lost, "dropped", "nothing was changed")
+		for _, kind := range clustercopy.RestoreKinds() {
+			wantText(o.T, lost, kind.Name)
+		}
 		file := regexp.MustCompile(`\S+\.snap`).FindString(o.status("fra1"))
 		o.Must(os.Rename(file, filepath.Join(o.T.TempDir(), "moved")))
-		o.seesEnd("fra1", "two-histories", "history-dropped")
+		o.seesEnd("fra1", "two-histories", "history-stopped", "history-dropped")
 	})
 }

@@ -1,0 +1,9 @@
+package histories_test
+
+import (
+	"testing"
+
+	"consul.internal/test/lab"
+)
+
+func TestMain(m *testing.M) { lab.Main(m) }

@@ -1,0 +1,232 @@
+package histories_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/model/lineage"
+	"consul.internal/test/lab"
+)
+
+// recoverAlone cuts the power of all servers, and recovers a, which then gets the key "recovered".
+func (s *site) recoverAlone(servers string) {
+	s.T.Helper()
+	s.down(servers)
+	s.recover("a")
+	s.up("a")
+	s.write("a", "recovered")
+}
+
+func forThreeAndFive(t *testing.T, test func(s *site, servers string)) {
+	t.Parallel()
+	for _, servers := range []string{"abc", "abcde"} {
+		t.Run(servers, func(t *testing.T) { withSite(t, servers, func(s *site) { test(s, servers) }) })
+	}
+}
+
+func TestCase04NewAddresses(t *testing.T) {
+	forThreeAndFive(t, func(s *site, servers string) {
+		s.down(servers)
+		for _, key := range keys(servers) {
+			s.Move(s.Nodes[key], "")
+		}
+		s.recover(servers)
+		s.up(servers)
+		s.Consistently(4*time.Second, "DNS does not wait", s.stopped(servers))
+		s.Eventually(5*time.Second, "the cluster starts", s.takesWrite("a", "late"))
+		s.end(servers, "early late", "", "")
+		s.wantStill()
+	})
+}
+
+func TestCase05NewerSurvivorLeads(t *testing.T) {
+	withSite(t, "abcde", func(s *site) {
+		deposed, others := s.leader()
+		newer := others[:1]
+		mend := s.cut(deposed, others)
+		_ = s.takesWrite(deposed, "unacknowledged")()
+		s.write(newer, "acknowledged")
+		s.down("abcde")
+		mend()
+		survivors := min(deposed, newer) + max(deposed, newer)
+		s.recover(survivors)
+		s.up(deposed)
+		s.pass(2 * time.Second)
+		s.down(deposed)
+		s.up(deposed + newer)
+		s.end(survivors, "early acknowledged", "unacknowledged", "")
+		s.wantStill()
+	})
+}
+
+func TestCase11LostServerReturns(t *testing.T) {
+	withSite(t, "abc", func(s *site) {
+		s.recoverAlone("abc")
+		s.up("b")
+		s.end("ab", "early recovered", "", "")
+		s.wantStill()
+	})
+}
+
+func TestCase12LostServerHasNewerData(t *testing.T) {
+	withSite(t, "abc", func(s *site) {
+		s.down("a")
+		s.write("b", "newer")
+		s.recoverAlone("bc")
+		s.up("b")
+		s.Eventually(10*time.Second, "they meet", s.stopped("b"), s.says("a", "another history", "comes from a recovery"))
+		s.keepsWriting("a")
+		s.Now("b waits", s.store("b", "newer", "recovered"), s.gaveWay(""))
+		s.giveWay("b")
+		s.end("ab", "early recovered", "newer", "b")
+	})
+}
+
+func TestCase13LostServersReturnTogether(t *testing.T) {
+	forThreeAndFive(t, func(s *site, servers string) {
+		s.recoverAlone(servers)
+		s.up(servers[1:])
+		s.end(servers, "early recovered", "", "")
+		s.wantStill()
+	})
+}
+
+// splitByRecovery recovers a during a partition, lets both sides write, and ends the partition. b and c have the key "majority".
+func (s *site) splitByRecovery() {
+	s.T.Helper()
+	mend := s.cut("a", "bc")
+	s.recoverAlone("a")
+	s.write("b", "majority")
+	mend()
+	s.join("a", "b")
+	s.Eventually(10*time.Second, "they meet", s.stopped("abc"))
+}
+
+func TestCase14BothSidesHaveWritten(t *testing.T) {
+	t.Parallel()
+	t.Run("keep the majority", func(t *testing.T) {
+		withSite(t, "abc", func(s *site) {
+			s.splitByRecovery()
+			s.Consistently(30*time.Second, "nobody gives way", s.stopped("abc"), s.gaveWay(""))
+			for _, line := range []string{"PUT /v1/kv/refused", "GET /v1/kv/early?consistent"} {
+				if _, err := s.request("b", line); err == nil || !strings.Contains(err.Error(), "No cluster leader") {
+					t.Errorf("%s at a stopped server: %v, want no leader", line, err)
+				}
+			}
+			s.giveWay("a")
+			s.end("abc", "early majority", "recovered", "a")
+		})
+	})
+	t.Run("keep the recovery", func(t *testing.T) {
+		withSite(t, "abc", func(s *site) {
+			s.splitByRecovery()
+			s.giveWay("b") // a and b are then a majority of the voters of c
+			s.end("abc", "early recovered", "majority", "bc")
+		})
+	})
+	t.Run("switch one side off", func(t *testing.T) {
+		withSite(t, "abc", func(s *site) {
+			s.splitByRecovery()
+			s.Down("a")
+			s.Consistently(12*time.Second, "the rival may return", s.stopped("bc"))
+			s.write("b", "late")
+		})
+	})
+	t.Run("force-leave", func(t *testing.T) {
+		withSite(t, "abc", func(s *site) {
+			s.splitByRecovery()
+			s.must("c", "PUT /v1/agent/force-leave/a")
+			s.write("b", "late")
+			s.down("bc")
+			s.up("bc")
+			s.write("b", "late")
+			s.keepsWriting("b")
+			s.Now("a keeps its data", s.stopped("a"), s.store("a", "recovered", "majority"))
+		})
+	})
+}
+
+func TestCase14LeaderElectedUnseen(t *testing.T) {
+	withSite(t, "abc", func(s *site) {
+		s.recoverAlone("abc")
+		mend := s.cut("a", "bc")
+		s.up("bc")
+		s.write("b", "majority")
+		mend()
+		s.join("b", "a")
+		s.Eventually(10*time.Second, "they meet", s.stopped("abc"))
+		s.Consistently(30*time.Second, "nobody gives way", s.stopped("abc"), s.gaveWay(""))
+		s.giveWay("c")
+		s.end("abc", "early recovered", "majority", "bc")
+	})
+}
+
+// abandonRecovery leaves a peers.json on a, while b and c store the key "majority".
+func (s *site) abandonRecovery() {
+	s.T.Helper()
+	s.down("abc")
+	s.recover("a")
+	s.up("bc")
+	s.write("b", "majority")
+}
+
+func TestCase15AbandonedRecovery(t *testing.T) {
+	withSite(t, "abc", func(s *site) {
+		s.abandonRecovery()
+		s.up("a")
+		s.keepsWriting("b")
+		s.end("abc", "early majority", "", "")
+		s.wantStill()
+		if exists(s.raftFile("a", lineage.PeersFile)) {
+			t.Error("peers.json is still there")
+		}
+	})
+}
+
+// TestCase15HalfAppliedRecovery lets one of two survivors apply its file before the lost servers return.
+func TestCase15HalfAppliedRecovery(t *testing.T) {
+	withSite(t, "abcde", func(s *site) {
+		s.down("abcde")
+		s.recover("ab")
+		s.up("a")
+		s.pass(10 * time.Second)
+		s.up("cde")
+		s.write("c", "majority")
+		s.up("b")
+		s.end("abcde", "early majority", "", "a")
+	})
+}
+
+func TestCase16AbandonedRecoveryBootsFirst(t *testing.T) {
+	withSite(t, "abc", func(s *site) {
+		s.abandonRecovery()
+		s.down("bc")
+		s.up("a")
+		s.write("a", "recovered")
+		s.up("bc")
+		s.Eventually(10*time.Second, "they meet", s.stopped("abc"))
+		s.Consistently(30*time.Second, "nobody gives way", s.stopped("abc"), s.gaveWay(""), s.store("bc", "majority", ""))
+		s.giveWay("a")
+		s.end("abc", "early majority", "recovered", "a")
+	})
+}
+
+func TestCase20RemovedServerIsRecovered(t *testing.T) {
+	withSite(t, "abcd", func(s *site) {
+		s.down("d")
+		s.Eventually(lab.Recovery, "the removal", func() error {
+			_, err := s.request("a", "PUT /v1/agent/force-leave/d")
+			return lab.Unless(len(s.PeersWith(s.Nodes["a"], "")) == 3, "d is still a member: %v", err)
+		})
+		s.write("a", "majority")
+		mend := s.cut("d", "abc")
+		s.recover("d")
+		s.up("d")
+		s.write("d", "recovered")
+		mend()
+		s.join("d", "a")
+		s.keepsWriting("a")
+		s.Now("d stops", s.stopped("d"), s.store("abc", "majority", "recovered"), s.gaveWay(""))
+	})
+}
