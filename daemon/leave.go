@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"consul.internal/gossip"
@@ -92,8 +93,11 @@ func (d *Daemon) depart(ctx context.Context) (alone bool) {
 		if err != nil {
 			d.noteUnheard(ctx)
 		}
+		// The LAN pool must not wait for the WAN pool, because the leader registers a live member of the LAN pool again.
+		var wan sync.WaitGroup
+		defer wan.Wait()
 		if w := d.pools.WAN(); w != nil {
-			note("the other datacenters may report this server as failed", w.Leave(ctx))
+			wan.Go(func() { note("the other datacenters may report this server as failed", w.Leave(ctx)) })
 		}
 		if pool := d.pools.LAN(); pool != nil {
 			note("the gossip pool may report this agent as failed", pool.Leave(ctx))

@@ -177,6 +177,9 @@ func (m Members) PromoteServer(ctx context.Context, id string) error {
 // Leave removes this server from the cluster by calling removal, which must send the request to the
 // leader. If this server is the leader, it first transfers leadership, sparing the other servers an
 // election timeout.
+//
+// The gossip pool lists the server as alive for a while after its removal. The server therefore refuses Stats until its next start,
+// because a leader adds only a server that answers; see checkForeign.
 func (m Members) Leave(ctx context.Context, removal func(context.Context) error) error {
 	if m.s.IsLeader() {
 		_, servers, err := m.Servers(ctx)
@@ -190,11 +193,15 @@ func (m Members) Leave(ctx context.Context, removal func(context.Context) error)
 			return err
 		}
 	}
+	m.s.leaving.Store(true)
 	return removal(ctx)
 }
 
-// Stats returns this server's log position and the time since it last heard from the leader.
+// Stats returns this server's log position and the time since it last heard from the leader. It fails after Leave.
 func (m Members) Stats() (*rpc.RaftStatsReply, error) {
+	if m.s.leaving.Load() {
+		return nil, fault.Newf(fault.Unavailable, "this server is leaving the cluster, and joins again only after its next start")
+	}
 	n, err := m.s.running()
 	if err != nil {
 		return nil, err

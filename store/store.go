@@ -74,6 +74,7 @@ type Store struct {
 	saving      chan struct{} // held from taking a snapshot until it is open
 	restoring   chan struct{} // held during a restore
 	changing    chan struct{} // held during a change of membership; see Members.beginChange
+	leaving     atomic.Bool   // set by Members.Leave
 	writes      sync.RWMutex  // write-locked by restoreOwnState to reject writes
 	emptied     chan struct{} // signals that raft has deleted its whole log
 

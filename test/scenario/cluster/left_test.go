@@ -2,9 +2,11 @@ package cluster_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
+	"consul.internal/model/catalog"
 	"consul.internal/test/lab"
 )
 
@@ -47,4 +49,56 @@ func TestLeaveFromBeforeReboot(t *testing.T) {
 			t.Errorf("the server has logged %v", found)
 		}
 	})
+}
+
+// TestLeavingServerStaysOut lets one of two servers leave. The other one must lead alone from the removal on, so that the machine
+// can be switched off at any time.
+func TestLeavingServerStaysOut(t *testing.T) {
+	for _, tt := range []struct {
+		name, leaver, stayer string
+		unheard              bool // gossip does not carry the leave
+	}{
+		{name: "leader", leaver: "s1", stayer: "s2"},
+		{name: "follower", leaver: "s2", stayer: "s1"},
+		{name: "leader without gossip", leaver: "s1", stayer: "s2", unheard: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			lab.Bubble(t, func(t *testing.T) {
+				c := lab.NewCluster(t)
+				c.Must(c.Start(c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1})))
+				c.Must(c.Start(c.Add(lab.Spec{Key: "s2", Server: true, Join: []string{"s1"}})))
+				leaver, stayer := c.Nodes[tt.leaver], c.Nodes[tt.stayer]
+				peers := func(want ...string) lab.Look {
+					return func() error {
+						got := c.PeersWith(stayer, "")
+						return lab.Unless(slices.Equal(got, want), "raft has the servers %q, want %q", got, want)
+					}
+				}
+				both, alone := peers("s1 voter", "s2 voter"), peers(tt.stayer+" voter")
+				deregistered := func() error {
+					_, found := stayer.Store.State().Inventory(nil).Check(tt.leaver, catalog.SerfHealth)
+					return lab.Unless(!found, "the catalog has %s", tt.leaver)
+				}
+				c.Eventually(lab.Recovery, "both servers vote", both)
+				c.Settle()
+
+				out := lab.All(alone, deregistered)
+				if tt.unheard {
+					c.Net.CutPort(leaver.IP, stayer.IP, 8301)
+					out = alone
+				}
+				left := make(chan error, 1)
+				go func() { left <- leaver.Leave(t.Context()) }()
+				c.Eventually(time.Second, "the leave begins", out)
+				c.Consistently(15*time.Second, "during and after the leave", out)
+				c.Must(<-left, c.Stop(leaver))
+
+				c.Net.HealAll()
+				leaver.Args = append(leaver.Args, "-retry-join="+tt.stayer)
+				c.Must(c.Start(leaver))
+				c.Eventually(lab.Recovery, "after the next start", both)
+			})
+		})
+	}
 }
