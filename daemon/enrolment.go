@@ -154,7 +154,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	if d.srv != nil {
 		deps.Hubs, deps.DialHub, deps.Secrets = d.settings.Federation.Link, d.paths.Links().DialHub, d.srv.Enrolment.Secrets
 		deps.AheadOfLeader, deps.OldTokens = d.srv.Enrolment.AheadOfLeader, d.srv.Enrolment.OldTokens
-		deps.HubAddresses = d.paths.Links().HubAddresses
+		deps.HubAddresses, deps.DataLost = d.paths.Links().HubAddresses, d.srv.Enrolment.DataLost
 		d.wg.Go(func() { d.srv.Enrolment.Run(life) })
 		own := d.keeper.State().Derived().DNS
 		d.wg.Go(func() { d.srv.Enrolment.BorrowDNSToken(life, func(secret string) { d.tokens.Substitute(own, secret) }) })

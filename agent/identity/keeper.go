@@ -25,7 +25,7 @@ import (
 )
 
 // Deps holds a Keeper's dependencies. All are required except Audit.
-// A client agent omits Hubs, DialHub, HubAddresses, Secrets and OldTokens.
+// A client agent omits Hubs, DialHub, HubAddresses, Secrets, OldTokens and DataLost.
 type Deps struct {
 	Caller rpc.Caller
 	Dial   Dial // within the federation's own networks
@@ -49,6 +49,8 @@ type Deps struct {
 	Secrets func(accessors trust.Tokens) trust.Tokens
 	// OldTokens returns the machines whose tokens should have been replaced after a change of root.
 	OldTokens func() []string
+	// DataLost returns trust.Status.DataLost.
+	DataLost func() time.Time
 	// AheadOfLeader reports whether the ledger contains updates from other sites that raft lacks.
 	AheadOfLeader func() bool
 	Audit         *audit.Log // nil without audit.enabled
@@ -183,6 +185,13 @@ func (k *Keeper) ForgetManagement() {
 	k.change(func(id *trust.Identity) { id.Management = "" })
 }
 
+// NoteData records that this server's raft data contain the ledger.
+func (k *Keeper) NoteData() {
+	if !k.State().HadData {
+		k.change(func(id *trust.Identity) { id.HadData = true })
+	}
+}
+
 // change lets edit replace fields in a copy of the identity. It also renews a server's certificate, retires roots and retries a
 // failed save. A change takes effect even if it cannot be saved, so that a full disk does not hold up a revocation.
 func (k *Keeper) change(edit func(*trust.Identity)) {
@@ -213,7 +222,8 @@ func (k *Keeper) changeLocked(edit func(*trust.Identity), clients []*trust.Machi
 	}
 	renewed := !slices.Equal(id.Chain[0], old.Chain[0])
 	secrets := id.Fetched != old.Fetched || id.Management != old.Management
-	changed := renewed || secrets || claims || id.Ledger != old.Ledger || !maps.EqualFunc(id.Contacts, old.Contacts, slices.Equal)
+	contacts := !maps.EqualFunc(id.Contacts, old.Contacts, slices.Equal)
+	changed := renewed || secrets || claims || contacts || id.Ledger != old.Ledger || id.HadData != old.HadData
 	if changed || len(id.Ledger.Trusted(now)) != k.trusted {
 		if err := k.publish(id); err != nil {
 			k.log.Error("a server has sent a malformed certificate or root, which is ignored", zap.Error(err))
@@ -297,7 +307,7 @@ func (k *Keeper) Status() trust.Status {
 	out.Unconfirmed = s.unconfirmed()
 	k.describeRollback(s, &out)
 	if s.Self.Server && k.open.Load() {
-		out.OldTokens = k.deps.OldTokens()
+		out.OldTokens, out.DataLost = k.deps.OldTokens(), k.deps.DataLost()
 	}
 	if chain, err := x509.ParseCertificates(slices.Concat(s.Chain[:min(3, len(s.Chain))]...)); err == nil {
 		out.Expires, out.RootExpires = chain[0].NotAfter, chain[len(chain)-1].NotAfter

@@ -4,7 +4,7 @@ func enrolmentGroup() Group {
 	return Group{"Enrolment, certificates and clocks", []Problem{
 		MachineRefused, IdentityDamaged, IdentityUnsaved, MachineAbsent, RebuildVoid, OldTokens, CertificateNotRenewed, RootExpires,
 		ChangesUnconfirmed, RootWithheld, ServerMayFollowThief, SitePutBack, RootForgotten, ServerRefusesServer, ServerPutBack,
-		ClockDiffers, ClockDrifts, ClockNotSynchronised, ClockUnknown, CertificateNotYetValid, RootNotYetValid, TLSOff,
+		SiteLostData, ClockDiffers, ClockDrifts, ClockNotSynchronised, ClockUnknown, CertificateNotYetValid, RootNotYetValid, TLSOff,
 		TLSFileInvalid, CertificateInvalid, TLSSetting, AuthorityExpires, CertificateExpires, PeerCertificateExpires,
 	}}
 }
@@ -105,6 +105,14 @@ var (
 		Meaning: "A server has older gossip keys or an older root than this machine.",
 		Remedy: do(`run "%s" on that server; see "The servers were put back to an image" in docs/guides/enrolment.md`,
 			cmd{"consul", "status"}),
+	}
+	SiteLostData = Problem{
+		Code: "site-lost-data", Topic: "enrolment", Severity: Degraded,
+		Meaning: "The servers of this site have started a new cluster without their data.",
+		Remedy: do(`if the disk of data_dir is not mounted, stop the agent, mount it and start the agent; ` +
+			`otherwise restore a snapshot from before the loss; see "Into a new cluster" in docs/guides/backup.md`),
+		OnlyIf: "there is no snapshot",
+		Final:  do("run: %s", cmd{"consul", "federation", "accept", "{DATACENTER}"}),
 	}
 	ClockDiffers = Problem{
 		Code: "clock-differs", Topic: "clock", Severity: Degraded,

@@ -26,6 +26,8 @@ type Identity struct {
 	Management string `json:",omitempty"`
 	// NewSite is set on the first server of a site that has had no servers before, or has lost them all.
 	NewSite bool `json:",omitempty"`
+	// HadData is set on a server once its raft data have contained the ledger; see StoredLedger.DataLost.
+	HadData bool `json:",omitempty"`
 
 	// The following fields are set only on servers; see "Peers that are behind" in the package comment.
 

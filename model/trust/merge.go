@@ -156,6 +156,9 @@ func unite[V any](have *map[string]V, more map[string]V, merge func(have map[str
 type StoredLedger struct {
 	Site   Site
 	Ledger Ledger
+	// DataLost is when a leader found no ledger in raft, although it had data before (Identity.HadData). The site's servers have then
+	// bootstrapped an empty cluster. Unlike the ledger, the time belongs to these raft data, so the former data do not contain it.
+	DataLost time.Time `json:",omitzero"`
 }
 
 // The kinds of the objects in raft. Only machines and invitations are in generic.Kinds, so no route serves the root's key.

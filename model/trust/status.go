@@ -29,6 +29,7 @@ type Status struct {
 	StaleRefusals []StaleRefusal `json:",omitempty"`
 	Rollback      Rollback       `json:",omitzero"`  // only while it is open
 	LaterRootAt   string         `json:",omitempty"` // a client agent that has a root which this server lacks
+	DataLost      time.Time      `json:",omitzero"`  // see StoredLedger.DataLost; only until a restore, or until an operator accepts the loss
 	// RefusingServers lists the servers of this site that refuse this server, although it has a leader.
 	RefusingServers []string `json:",omitempty"`
 }
@@ -54,6 +55,11 @@ func (s *Status) Conditions() (l condition.List) {
 		l.Add(condition.MachineRefused, "this machine is refused by %s", refusal)
 	}
 	l = append(append(l, s.claimConditions()...), s.rollbackConditions()...)
+	if dc := s.Machine.Site.Datacenter; !s.DataLost.IsZero() {
+		l.Add(condition.SiteLostData.With(dc),
+			"the servers of %s started a new cluster without their data at %s, so its KV store and its other local data are missing",
+			dc, s.DataLost.Format(time.RFC3339))
+	}
 	if s.Rebuild == Void {
 		l.Add(condition.RebuildVoid,
 			"no machine follows this rebuild of %s, because a former server has answered", s.Machine.Site.Datacenter)

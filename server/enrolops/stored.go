@@ -72,6 +72,7 @@ func (s *Ops) read(ws memdb.WatchSet) {
 	if _, still := s.storedLedger(); !still { // a restore came in between
 		return
 	}
+	s.keeper.NoteData()
 	if stored.RootID() != s.keeper.State().Ledger.RootID() { // the keeper compares all records then
 		s.copies.active, s.copies.revoked = nil, nil
 	}
@@ -97,10 +98,19 @@ func decodeNew(before, now []*generic.Object) (records []*trust.Machine) {
 	return records
 }
 
-func (s *Ops) storedLedger() (_ *trust.Ledger, ours bool) {
-	var stored trust.StoredLedger
+// storedCopy returns the ledger's copy in raft, or nil.
+func (s *Ops) storedCopy() *trust.StoredLedger {
+	stored := new(trust.StoredLedger)
 	_, o := s.Store.State().Object(nil, trust.KindLedger, trust.KindLedger)
-	if o == nil || json.Unmarshal(o.Value, &stored) != nil {
+	if o == nil || json.Unmarshal(o.Value, stored) != nil {
+		return nil
+	}
+	return stored
+}
+
+func (s *Ops) storedLedger() (_ *trust.Ledger, ours bool) {
+	stored := s.storedCopy()
+	if stored == nil {
 		return nil, false
 	}
 	id := s.keeper.State()
@@ -175,7 +185,7 @@ func (s *Ops) commit(ctx context.Context, more *trust.Ledger) error {
 			return err
 		}
 	}
-	stored := trust.StoredLedger{Site: id.Self.Site, Ledger: *l}
+	stored := trust.StoredLedger{Site: id.Self.Site, Ledger: *l, DataLost: s.lossToStore(id)}
 	stored.Ledger.Servers, stored.Ledger.Clients = nil, nil
 	if err := put(ctx, s, trust.KindLedger, trust.KindLedger, &stored); err != nil {
 		return err

@@ -87,6 +87,7 @@ func TestImageFromBeforeFirstStart(t *testing.T) {
 		time.Sleep(10 * time.Second) // how long the second cluster runs beside the first
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), f.Start(first))
 		f.Insist("fra1", "GET /v1/kv/precious?stale", "")
+		f.Now("the site has its data", reportsNoLoss(f))
 	})
 }
 

@@ -1,6 +1,8 @@
 package remedies_test
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -155,5 +157,42 @@ func clockWasAhead(t *testing.T, r *record) {
 		o := &operator{f.Cluster, r, f.Root}
 		o.run("fra1", o.sees("fra1", "root-not-yet-valid").command("consul tls"))
 		o.seesEnd("fra1", "root-not-yet-valid")
+	})
+}
+
+// siteLosesData boots the only server of a secondary without its data three times, and follows another part of the advice each time.
+func siteLosesData(t *testing.T, r *record) {
+	withFleet(t, r, "", func(f *lab.Fleet, o *operator) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Insist("ams1", "PUT /v1/kv/precious", "yes")
+		o.seesEnd("ams1")
+		ams, disk := o.Nodes["ams1"], filepath.Join(o.T.TempDir(), "disk")
+		restore := o.saveSnapshot("ams1")
+		bootEmpty := func() advice {
+			o.erase("ams1")
+			o.Up("ams1")
+			o.sees("ams1", "site-lost-data", "ams")
+			f.Insist("ams1", "GET /v1/acl/token/self", "")
+			o.run("ams1", restartAgent) // the report outlasts a restart
+			f.Insist("ams1", "PUT /v1/kv/later", "")
+			return o.sees("ams1", "site-lost-data", "ams")
+		}
+		hasData := func() {
+			o.seesEnd("ams1", "site-lost-data")
+			f.Insist("ams1", "GET /v1/kv/precious", "")
+		}
+
+		o.Must(o.Stop(ams), lab.CopyDisk(ams.Dir(), disk), o.Start(ams))
+		bootEmpty().first().says("mount")
+		o.erase("ams1")
+		o.Must(os.Rename(disk, ams.Dir()), o.Start(ams))
+		hasData()
+
+		bootEmpty().first().says("restore a snapshot")
+		o.run("ams1", restore)
+		hasData()
+
+		o.run("ams1", bootEmpty().onlyIf("there is no snapshot").command("consul federation accept"))
+		o.seesEnd("ams1", "site-lost-data")
 	})
 }

@@ -39,6 +39,7 @@ var scenarios = []struct {
 	{"changes are rejected", changesAreRejected, "changes-unconfirmed site-missing", ""},
 	{"site forgets revocation", siteForgetsRevocation, "site-put-back", ""},
 	{"site forgets root", siteForgetsRoot, "", "root-forgotten server-put-back"},
+	{"site loses data", siteLosesData, "site-lost-data", ""},
 	{"root is replaced on old image", rootIsReplacedOnOldImage, "server-refuses-server", ""},
 	{"clock was ahead", clockWasAhead, "root-not-yet-valid", ""},
 
