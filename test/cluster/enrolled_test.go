@@ -87,9 +87,12 @@ func TestEnrolledClientWithWrongClock(t *testing.T) {
 }
 
 // enrolled returns a running cluster of three servers and a client agent, which a binary has set up as docs/guides/enrolment.md says.
-func enrolled(t *testing.T, binary string) *lab {
+func enrolled(t *testing.T, binary string) *lab { return enrolledOf(t, binary, "s1", "s2", "s3", "c1") }
+
+// enrolledOf is like enrolled for the named machines. All but c1 are servers.
+func enrolledOf(t *testing.T, binary string, names ...string) *lab {
 	l := newLab(t, shape{})
-	for _, name := range []string{"s1", "s2", "s3", "c1"} {
+	for _, name := range names {
 		a := l.add(name, name != "c1", 0)
 		home := a.dir
 		a.dir = filepath.Join(home, "data")
@@ -117,7 +120,7 @@ func enrolled(t *testing.T, binary string) *lab {
 // use makes the next processes of an enrolled agent run a binary.
 func (a *agent) use(binary string) {
 	a.wrap = func(...string) []string {
-		return []string{binary, "agent", "-config-dir=" + filepath.Join(filepath.Dir(a.dir), "config")}
+		return append([]string{binary, "agent", "-config-dir=" + filepath.Join(filepath.Dir(a.dir), "config")}, a.args...)
 	}
 }
 
