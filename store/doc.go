@@ -22,6 +22,7 @@
 //	lineage     a summary of the compacted log (lineage.go)
 //	dropped     exists while this server recovers from giving way to another history (dropped.go)
 //	stopped     exists while this server waits for the servers of a later history (stopped.go)
+//	paused      exists while this server waits for an operator to choose a history (stopped.go)
 //	dismissed   the servers with another history that an operator has removed (stopped.go)
 //	wal/        the log segments (hashicorp/raft-wal) and their meta file
 //	snapshots/  one file per snapshot

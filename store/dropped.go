@@ -67,6 +67,17 @@ func (f *Forks) isAlly(id string) bool {
 	return d != nil && own.Tip.Compare(d.Newest) < 0
 }
 
+// awaitsKept returns the ID of the server that this one has given way to, while only servers of the dropped history answer.
+func (f *Forks) awaitsKept(m *meeting) string {
+	d := f.dropped.Load()
+	refused := func(s lineage.Server) bool { return f.isAlly(s.ID) }
+	mayFill := func(s lineage.Server) bool { return !refused(s) && s.Lineage.Tip.Index > 0 }
+	if d == nil || !slices.ContainsFunc(m.others, refused) || slices.ContainsFunc(m.others, mayFill) {
+		return ""
+	}
+	return d.Kept.ID
+}
+
 // releaseAllies takes the servers off the list of allies that are no rivals of the kept history any more.
 func (f *Forks) releaseAllies(m *meeting) {
 	d := f.dropped.Load()
@@ -80,7 +91,7 @@ func (f *Forks) releaseAllies(m *meeting) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.allies = slices.DeleteFunc(f.allies, func(id string) bool {
-		return slices.ContainsFunc(m.others, func(s lineage.Server) bool { return s.ID == id && !lineage.Rivals(kept, s) })
+		return slices.ContainsFunc(m.others, func(s lineage.Server) bool { return s.ID == id && !s.Waiting && !lineage.Rivals(kept, s) })
 	})
 }
 

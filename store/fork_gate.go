@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/lineage"
+	"consul.internal/rpc"
 )
 
 // This file keeps two histories apart until one gives way. Its exported methods implement transport.Histories.
@@ -131,6 +132,14 @@ func (f *Forks) checkLeader(n *node, from raft.RPCHeader, term uint64, leader *l
 	return f.CheckSender(from)
 }
 
+// Installing keeps the known commit index from growing until done is called. raft applies a snapshot before Installed replaces the
+// lineage, and the tail of the former log must not seem committed meanwhile.
+func (f *Forks) Installing() (done func()) {
+	known := f.s.lineage.current(f.s.node.Load()).Committed
+	f.s.lineage.ceiling.Store(&known)
+	return func() { f.s.lineage.ceiling.Store(nil) }
+}
+
 // Installed takes over the lineage of the leader whose snapshot has replaced this server's log.
 func (f *Forks) Installed(in *raft.InstallSnapshotRequest, sent []byte) {
 	tip := lineage.Mark{Index: in.LastLogIndex, Term: in.LastLogTerm}
@@ -155,10 +164,24 @@ func (f *Forks) checkNewServer(ctx context.Context, m lineage.Machine) error {
 	case r.Server.Address != m.Address:
 		return fault.Newf(fault.Unavailable, "server %s has answered at %s, and not at %s", m.ID, r.Server.Address, m.Address)
 	case own.Server.Admits(r.Server):
-		return nil
+		return f.checkOriginal(ctx, n, own, r.Server)
 	case own.Server.Refuses(r.Server):
 		f.refuse(m, r)
 	}
 	return fault.Newf(fault.Conflict,
 		`server %s was not added, because it holds another history of the data or has begun a recovery; see "consul status"`, m.ID)
+}
+
+// checkOriginal returns an error if a newcomer knows this server at another address, and a server with this ID answers there. This
+// server may then be a copy, which must not take over the cluster of its original.
+func (f *Forks) checkOriginal(ctx context.Context, n *node, own *rpc.RaftHistoryReply, newcomer lineage.Server) error {
+	original := lineage.Machine{ID: own.Server.ID, Address: newcomer.Addresses[own.Server.ID]}
+	if original.Address == "" || original == own.Server.Machine() {
+		return nil
+	}
+	if _, err := f.ask(ctx, n, own, original); err != nil {
+		return nil // this server has moved
+	}
+	return fault.Newf(fault.Conflict, "server %s was not added, because it belongs to the twin of this server at %s; switch one twin off",
+		newcomer.ID, original.Address)
 }

@@ -30,6 +30,9 @@ func (f *Forks) noteRound(m *meeting) bool {
 	}
 	open := lineage.Report{Rivals: f.names(m, rivals), Missing: f.names(m, missing), Outdated: f.names(m, outdated)}
 	open.Ours, open.Theirs = f.sides(m)
+	if kept := f.awaitsKept(m); kept != "" && f.s.disk != nil {
+		open.AwaitsKept = &lineage.Awaited{Server: f.nameIn(m, kept), Record: filepath.Join(f.s.disk.dir, droppedFile)}
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.open = open

@@ -33,7 +33,7 @@ type Forks struct {
 	s        *Store
 	wake     chan struct{} // signals a reason for a round; capacity 1
 	deciding chan struct{} // held during a round or an operator's command
-	yielding atomic.Bool   // an operator's command is about to drop this history
+	yielding atomic.Bool   // this server is about to drop its history, so no other may give way to it
 	dropped  atomic.Pointer[droppedRecord]
 	stop     stopState
 	start    atomic.Pointer[startGate] // nil once this server has had a leader
@@ -150,6 +150,8 @@ func (f *Forks) round(lossesBefore int) (losses int, busy bool) {
 	if n == nil {
 		return 0, true // a repair is in progress, or a peers.json waits
 	}
+	f.yielding.Store(lossesBefore > 0)
+	defer f.yielding.Store(false)
 	m := f.meet(f.s.ctx, n)
 	f.stop.update(m, m.followsStopped(n))
 	f.releaseAllies(m)

@@ -176,6 +176,14 @@ func (l *lease) enter(term uint64) {
 	}
 }
 
+// forget discards all acknowledgements and their term. After the raft data were deleted, this server may lead in a lower term.
+func (l *lease) forget() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.term, l.sent, l.revoked = 0, nil, false
+	l.current.Store(nil)
+}
+
 // confirmed reports whether a majority of voters has acknowledged heartbeats that this server sent in
 // the given term, no earlier than the given time.
 func (l *lease) confirmed(servers []raft.Server, term uint64, since time.Time) bool {

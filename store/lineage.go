@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
@@ -91,6 +92,8 @@ type ownLineage struct {
 	saving sync.Mutex // orders the writes of the file, and guards saved
 	saved  uint64     // the index up to which the file is complete
 
+	ceiling atomic.Pointer[uint64] // limits the commit index while a snapshot is installed
+
 	mu      sync.Mutex
 	lineage lineage.Lineage
 	assumed assumedCommits
@@ -117,8 +120,12 @@ func (o *ownLineage) current(n *node) lineage.Lineage {
 		return lineage.Lineage{}
 	}
 	committed := max(o.s.fsm.Applied(), n.CommitIndex()) // read first, so that the lineage covers it
+	ceiling := o.ceiling.Load()                          // read before the lineage, which is replaced before the ceiling ends
 	l, assumed := o.both()
 	l.Committed = o.knownCommit(l, assumed, committed)
+	if ceiling != nil {
+		l.Committed = min(l.Committed, *ceiling)
+	}
 	l.Term = n.CurrentTerm()
 	return l
 }

@@ -107,6 +107,7 @@ func (f *Bootstrapper) reset(ctx context.Context, on raftDeps, rescue func(*node
 		return err
 	}
 	s.node.Store(nil)
+	s.lease.forget()
 	if rescue != nil {
 		if err := rescue(old); err != nil {
 			return err

@@ -10,6 +10,11 @@ func (s *Store) warnOverwritten(first, last uint64) {
 	if s.node.Load() == nil {
 		return // raft is not running: a recovery is compacting the log
 	}
+	if _, assumed := s.lineage.both(); first > assumed.Known && last <= assumed.Applied {
+		s.logger.Info("the elected server lacks entries that this server's recovery has applied, and that were not known to be committed",
+			zap.Uint64("first", first), zap.Uint64("last", last))
+		return
+	}
 	s.logger.Warn("this server drops committed log entries that its leader does not have: "+
 		"the cluster was split by a recovery. Writes that only this side has acknowledged are lost; repeat them",
 		zap.Uint64("first", first), zap.Uint64("last", last))

@@ -120,7 +120,8 @@ func (s *Store) recoverPeers(f raftDeps, known replayResult) (replayResult, erro
 	if err := f.stable.SetUint64([]byte(termKey), term+recoveryTerms); err != nil {
 		return known, err
 	}
-	if err := durable.Remove(filepath.Join(d.dir, stoppedFile), file.path); err != nil {
+	ended := []string{filepath.Join(d.dir, stoppedFile), filepath.Join(d.dir, pausedFile), filepath.Join(d.dir, dismissedFile), file.path}
+	if err := durable.Remove(ended...); err != nil {
 		return known, err
 	}
 	d.recovered.Store(true)

@@ -98,7 +98,7 @@ func (f *Forks) updateFloor(g *startGate, n *node, answered func(id string)) (ah
 	own := f.describe(n)
 	var others []lineage.Server
 	floor := new(voteFloor)
-	f.askEach(f.s.ctx, n, own, f.inPool(), func(id string, r *rpc.RaftHistoryReply, err error) {
+	f.askEach(f.s.ctx, n, own, f.everyMachine(own), func(id string, r *rpc.RaftHistoryReply, err error) {
 		if err == nil {
 			others = append(others, r.Server)
 		} else if !isUnknownOperation(err) {

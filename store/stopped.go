@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -25,6 +26,8 @@ import (
 const (
 	stoppedFile, stoppedMagic     = "stopped", "consul-stopped 1"
 	dismissedFile, dismissedMagic = "dismissed", "consul-dismissed 1"
+	// pausedFile is empty, and exists during a pause. A server that starts with it has not met its rivals yet, so it pauses for rivalSilence.
+	pausedFile = "paused"
 )
 
 // stopState says whether this server has stopped because of another history. A stopped server acts as without a leader, while its
@@ -39,8 +42,10 @@ type stopState struct {
 	needs     serverNames // see lineage.Verdict.Needs; saved in stoppedFile
 	dismissed serverNames // the rivals that no longer count; saved in dismissedFile
 
-	unsaved bool // a file differs from memory
-	warning logx.Throttle
+	paused      bool      // pausedFile exists
+	pausedUntil time.Time // the end of the pause after a start
+	unsaved     bool      // a file differs from memory
+	warning     logx.Throttle
 }
 
 // serverNames maps node IDs to node names.
@@ -84,7 +89,11 @@ func (st *stopState) load() error {
 	st.needs, st.dismissed = needs, dismissed
 	st.mu.Unlock()
 	st.copied.Store(false)
-	if st.set(len(needs) > 0) {
+	st.paused, st.pausedUntil = st.s.raftFile(pausedFile) != "", time.Time{}
+	if st.paused {
+		st.pausedUntil = time.Now().Add(rivalSilence)
+	}
+	if st.set(len(needs) > 0 || st.paused) {
 		notify.Signal(st.s.forks.wake)
 	}
 	return nil
@@ -148,13 +157,29 @@ func (st *stopState) update(m *meeting, leaderStopped bool) {
 			needs[id] = st.s.forks.nameIn(m, id)
 		}
 	}
-	maps.DeleteFunc(needs, func(id, _ string) bool { return dismissed[id] != "" })
-	if len(needs) > 0 && lineage.Supported(m.self, m.others, needs.ids()) {
+	refuted := m.verdict.Doubts && m.verdict.Keeper != nil && m.verdict.Needs == nil // the first round may have missed a twin
+	if len(needs) > 0 && (refuted || st.s.forks.hasOnly(dismissed) || lineage.Supported(m.self, m.others, needs.ids())) {
 		needs = nil
 	}
 	st.replace(needs, dismissed)
-	stopped := st.set(len(needs) > 0 || m.verdict.Pauses || m.verdict.GivesWay || leaderStopped)
+	if st.s.forks.hasOnly(dismissed) {
+		st.pausedUntil = time.Time{}
+	}
+	pauses := m.verdict.Pauses || time.Now().Before(st.pausedUntil)
+	stopped := st.set(len(needs) > 0 || pauses || m.verdict.GivesWay || leaderStopped)
+	st.notePause(pauses)
 	st.copied.Store(stopped && m.verdict.Copy)
+}
+
+// notePause creates or removes pausedFile. After a failure, the next round tries again.
+func (st *stopState) notePause(pauses bool) {
+	if st.s.disk == nil || pauses == st.paused {
+		return
+	}
+	path := filepath.Join(st.s.disk.dir, pausedFile)
+	if (pauses && durable.WriteFile(path, nil) == nil) || (!pauses && durable.Remove(path) == nil) {
+		st.paused = pauses
+	}
 }
 
 // shareDismissals adopts the dismissals of this side's other servers, and ends those of servers that are no rivals any more. It
@@ -179,6 +204,18 @@ func (st *stopState) shareDismissals(m *meeting) []string {
 	}
 	st.replace(needs, dismissed)
 	return dismissed.ids()
+}
+
+// hasOnly reports whether this server has met rivals since its start, and all of them are dismissed.
+func (f *Forks) hasOnly(dismissed serverNames) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for m := range f.rivals {
+		if dismissed[m.ID] == "" {
+			return false
+		}
+	}
+	return len(f.rivals) > 0
 }
 
 // rivalsNamed returns the rivals with a node name. Only a server that has answered as a rival is found, so the removal of a server

@@ -4,7 +4,7 @@ func serversGroup() Group {
 	return Group{"Servers and quorum", []Problem{
 		NoServer, ServerPortBlocked, NoLeader, NoElection, ServersWithoutData, ClusterNotFormed, BootstrapWaits, ServerDown,
 		EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories, HistoryStopped, HistoryOfOldRelease, HistoryDropped,
-		RecoveryWaits, RecoveryRefused,
+		KeptHistoryMissing, RecoveryWaits, RecoveryRefused,
 		ServersFarApart, RoundTripsUnknown,
 	}}
 }
@@ -77,7 +77,7 @@ var (
 	ServerDown = Problem{
 		Code: "server-down", Topic: "servers", Severity: Degraded,
 		Meaning: "A voter is down or unhealthy, so the datacenter survives fewer failures.",
-		Follows: []Code{"server-disk-fails", "two-histories", "history-stopped", "recovery-waits", "recovery-refused"},
+		Follows: []Code{"server-disk-fails", "two-histories", "history-stopped", "kept-history-missing", "recovery-waits", "recovery-refused"},
 		Remedy: do("start the agent there: %s; if it runs, run there: %s",
 			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"consul", "doctor"}),
 		OnlyIf: "the server is gone for good",
@@ -86,7 +86,10 @@ var (
 	EnrolledServerDown = Problem{
 		Code: "enrolled-server-down", Topic: "servers", Severity: Degraded,
 		Meaning: "An enrolled voter is down or unhealthy. It keeps its vote until it is revoked, so the datacenter survives fewer failures.",
-		Follows: []Code{"server-disk-fails", "server-refuses-server", "two-histories", "history-stopped", "recovery-waits", "recovery-refused"},
+		Follows: []Code{
+			"server-disk-fails", "server-refuses-server", "two-histories", "history-stopped", "kept-history-missing", "recovery-waits",
+			"recovery-refused",
+		},
 		Remedy: do("start the agent there: %s; if it runs, run there: %s",
 			cmd{"sudo", "systemctl", "start", "consul"}, cmd{"consul", "doctor"}),
 		OnlyIf: "the server is gone for good",
@@ -126,6 +129,14 @@ var (
 		OnlyIf:  "they are lost for good",
 		Final:   do(`follow "Most servers are lost" in docs/guides/recovery.md on {SERVER}`),
 	}
+	KeptHistoryMissing = Problem{
+		Code: "kept-history-missing", Topic: "servers", Severity: Degraded,
+		Meaning: "A server has given way, and no server of the history that was to stay answers.",
+		Remedy:  do("start {NAME}"),
+		OnlyIf:  "that history is lost for good",
+		Final: do("let {SERVER} return to the other one: %s && %s",
+			cmd{"sudo", "rm", "{FILE}"}, cmd{"sudo", "systemctl", "restart", "consul"}),
+	}
 	RecoveryWaits = Problem{
 		Code: "recovery-waits", Topic: "servers", Severity: Degraded,
 		Meaning: "A server has a peers.json that it has not used yet.",
@@ -147,7 +158,7 @@ var (
 	HistoryDropped = Problem{
 		Code: "history-dropped", Topic: "servers", Severity: Degraded,
 		Meaning: "A server has saved and dropped writes that only it had.",
-		Remedy: do(`list the lost changes on {SERVER}: %s. Repeat those that you need, and then move the file out of its directory; `+
+		Remedy: do(`list the lost changes on {SERVER}, with a management token there: %s. Repeat those that you need, and then move the file out of its directory; `+
 			`see "Two histories" in docs/guides/recovery.md`,
 			cmd{"sudo", "consul", "snapshot", "restore", "-dry-run", "-only=acls,config-entries,queries,external-services,dns-zones,keys", "{FILE}"}),
 	}

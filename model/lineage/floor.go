@@ -11,7 +11,8 @@ import "slices"
 func Floor(self Server, others []Server) (term uint64, ahead Server) {
 	for _, s := range others {
 		own, other := self.Lineage, s.Lineage
-		if s.Stopped || s.ID == self.ID || other.Tip.Term <= own.Tip.Term || other.Committed <= own.Committed || self.isRival(s) {
+		twin := s.ID == self.ID || len(side(others).filter(func(o Server) bool { return o.ID == s.ID && o.Address != s.Address })) > 0
+		if s.Stopped || twin || other.Tip.Term <= own.Tip.Term || other.Committed <= own.Committed || self.isRival(s) {
 			continue
 		}
 		committed := other.LastMark(other.Committed).Term

@@ -51,14 +51,17 @@ func (l Lineage) changesAfter(index uint64) (grown, shrunk bool) {
 	return grown, shrunk
 }
 
-// movedAway reports whether the history of rival has given one of the voters of s another address, while the history of s has
-// changed no member. The rival's servers may then be copies, even if none of them answers beside its original.
-func movedAway(s, rival Server) bool {
-	changes := s.Lineage.between(lastShared(s.Lineage, rival.Lineage), s.Lineage.Tip.Index)
-	if slices.ContainsFunc(changes, func(m Mark) bool { return m.Voters != 0 }) {
-		return false
-	}
-	return slices.ContainsFunc(s.Voters, func(id string) bool { return s.listsElsewhere(Machine{id, rival.Addresses[id]}) })
+// differOnAddress reports whether two histories list one voter at different addresses. One history may then run on copies, even if
+// none of them answers beside its original.
+func differOnAddress(a, b Server) bool {
+	differ := slices.ContainsFunc(a.Voters, func(id string) bool { return a.listsElsewhere(Machine{id, b.Addresses[id]}) })
+	return differ && !isMovedImage(a, b) && !isMovedImage(b, a)
+}
+
+// isMovedImage reports whether s seems to be an early image of rival's first server that has booted at a new address.
+func isMovedImage(s, rival Server) bool {
+	since := s.Lineage.between(lastShared(s.Lineage, rival.Lineage), s.Lineage.Tip.Index)
+	return len(s.Voters) == 1 && outgrown(s, rival) && slices.ContainsFunc(since, func(m Mark) bool { return m.Voters != 0 })
 }
 
 // listsElsewhere reports whether the raft configuration of s has m's ID as a voter at another address.

@@ -29,6 +29,8 @@ type Report struct {
 	RefusesWrites bool `json:",omitempty"`
 	// Ours and Theirs describe this server's history and the rival one. Release 0.6.0 omits them.
 	Ours, Theirs *Side `json:",omitempty"`
+	// AwaitsKept is set while this server has given way, and only servers of the dropped history answer.
+	AwaitsKept *Awaited `json:",omitempty"`
 	// Outdated lists the servers that have led another history, and whose release cannot give way.
 	Outdated []string `json:",omitempty"`
 	// DiskFails is set while the server cannot add to its history, because its disk is full or hangs.
@@ -37,10 +39,15 @@ type Report struct {
 	WaitingPeers, RefusedPeers string `json:",omitempty"`
 }
 
+// Awaited is the server that another one has given way to, and the path of the file that records this.
+type Awaited struct{ Server, Record string }
+
 // Side describes one of two histories to an operator.
 type Side struct {
 	// Servers lists the holders. A name is followed by the address if the server may be a copy, or may have one.
 	Servers []string
+	// Since is the first log entry that the other history lacks, or 0 if that is unknown.
+	Since uint64 `json:",omitempty"`
 	// Index and LastWrite belong to the last log entry. The time comes from the clock of that history's leader, and is zero if unknown.
 	Index     uint64
 	LastWrite time.Time `json:",omitzero"`
@@ -58,6 +65,7 @@ func (v Verdict) Describe(name func(id string) string, stopped func(Server) bool
 	describe := func(holders side, rival Server) *Side {
 		newest := holders.newest()
 		out := &Side{Index: newest.Lineage.Tip.Index, Recovered: recoveredSince(newest, rival)}
+		out.Since, _ = firstDifference(newest.Lineage, rival.Lineage)
 		if at := newest.Lineage.Tip.Time; at != 0 {
 			out.LastWrite = time.Unix(0, at).UTC()
 		}
@@ -77,17 +85,20 @@ func (v Verdict) Describe(name func(id string) string, stopped func(Server) bool
 
 // String returns the facts as a sentence without its full stop.
 func (s *Side) String() string {
-	recovered, written, writes := "", "", "takes no writes"
+	recovered, entries, writes := "", fmt.Sprint("ends with log entry ", s.Index), "takes no writes"
 	if s.Recovered {
 		recovered = " comes from a recovery,"
 	}
+	if s.Since > 0 && s.Since <= s.Index {
+		entries = fmt.Sprintf("has its own log entries %d to %d", s.Since, s.Index)
+	}
 	if !s.LastWrite.IsZero() {
-		written = " of " + s.LastWrite.UTC().Format("2006-01-02 15:04:05 MST")
+		entries += " (last write or election: " + s.LastWrite.UTC().Format("2006-01-02 15:04:05 MST") + ")"
 	}
 	if s.TakesWrites {
 		writes = "takes writes"
 	}
-	return fmt.Sprintf("The history of %s%s ends with write %d%s, and %s", list(s.Servers), recovered, s.Index, written, writes)
+	return fmt.Sprintf("The history of %s%s %s, and %s", list(s.Servers), recovered, entries, writes)
 }
 
 // Handover is the result of "consul operator raft give-way", or of its dry run.
@@ -131,6 +142,10 @@ func (r Report) Conditions() (l condition.List) {
 	case r.RefusesWrites && len(r.Missing) > 0:
 		l.Add(condition.HistoryStopped.With(list(r.Missing), r.Node).About(r.Node),
 			"server %s has met another history of the data that has outgrown its own, so it refuses writes", r.Node)
+	}
+	if a := r.AwaitsKept; a != nil {
+		l.Add(condition.KeptHistoryMissing.With(a.Server, r.Node, a.Record).About(r.Node),
+			"server %s has given way to server %s, which does not answer, and does not return to its former history", r.Node, a.Server)
 	}
 	for _, name := range r.Outdated {
 		l.Add(condition.HistoryOfOldRelease.With(name),

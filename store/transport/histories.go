@@ -25,6 +25,8 @@ type Histories interface {
 	CheckSender(header raft.RPCHeader) error
 	// AwaitStart returns when a starting server may ask for votes.
 	AwaitStart()
+	// Installing is called before raft gets a snapshot, and done after that has succeeded or failed.
+	Installing() (done func())
 	// Installed is called when raft has installed a snapshot, before it gets the next entries.
 	Installed(in *raft.InstallSnapshotRequest, lineage []byte)
 }
@@ -93,6 +95,8 @@ func (d *Guard) refuse(call raft.RPC, err error) {
 
 // install passes a snapshot to raft, and waits for the result. raft handles no other message meanwhile.
 func (d *Guard) install(call raft.RPC, in *raft.InstallSnapshotRequest) {
+	done := d.cfg.Histories.Installing()
+	defer done()
 	answer := make(chan raft.RPCResponse, 1)
 	d.Deliver(raft.RPC{Command: in, Reader: call.Reader, RespChan: answer})
 	select {

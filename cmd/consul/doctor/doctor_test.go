@@ -289,6 +289,9 @@ func TestPlantedFaults(t *testing.T) {
 		}, "data", Fault, "free inodes for 3 files", "df -i"},
 		"an empty mark": {func(w *ward) { w.write(w.dir+"/raft/mark", "") },
 			"data", Fault, "raft/mark is empty", "only if this is the only server, start it from a backup"},
+		"a waiting recovery": {func(w *ward) { w.write(w.dir+"/raft/peers.json", "[]") }, "servers", Fault, "a recovery waits", "sudo rm"},
+		"a refused recovery": {func(w *ward) { w.write(w.dir+"/raft/peers.json.refused", "[]") },
+			"servers", Fault, "may be a copy", "let it rejoin: sudo rm"},
 		"interrupted writes": {func(w *ward) { w.write(w.dir+"/.node-id.tmp-17", "") }, "data", Advice, "1 temporary files", "-delete"},
 		"no data directory":  {func(w *ward) { w.dir += "/a/b" }, "data", Fault, "neither", "install -d"},
 		"an old certificate": {func(w *ward) {

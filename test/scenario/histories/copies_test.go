@@ -105,6 +105,23 @@ func TestCase17CopyOfOnlyServer(t *testing.T) {
 	})
 }
 
+// TestCase17ClusterWasOff starts the cluster beside a running drill. Its servers have no newer data, as in case 13.
+func TestCase17ClusterWasOff(t *testing.T) {
+	withSite(t, "abc", func(s *site) {
+		s.down("abc")
+		s.clone("a")
+		s.recover("A")
+		s.up("A")
+		s.write("A", "drill")
+		s.up("abc")
+		s.join("A", "b")
+		s.Eventually(lab.Recovery, "the copy stops", s.stopped("A"))
+		s.write("b", "live")
+		s.Down("A")
+		s.end("abc", "early live", "drill", "")
+	})
+}
+
 // TestRefusedServerRejoins abandons a recovery on a server that has really moved.
 func TestRefusedServerRejoins(t *testing.T) {
 	withSite(t, "abc", func(s *site) {
@@ -139,7 +156,11 @@ func TestCase18TwinOfOnlyServer(t *testing.T) {
 func TestCase19DrillOnAllCopies(t *testing.T) {
 	withSite(t, "abc", func(s *site) {
 		s.clone("abc")
-		s.write("a", "live")
+		s.Add(lab.Spec{Key: "r", Server: true, Join: keys("abc"), Flags: []string{"-read-replica"}})
+		s.Up("r")
+		s.write("r", "live")
+		s.Eventually(lab.Recovery, "the replica is a member", s.store("r", "live", ""))
+		s.Must(s.Leave(s.Nodes["r"]))
 		s.add("d", 0)
 		s.add("e", 0)
 		mend := s.cut("ABCde", "abc")

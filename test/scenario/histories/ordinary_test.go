@@ -92,10 +92,7 @@ func TestCase02DataWithoutLineage(t *testing.T) {
 		s.Eventually(lab.Recovery, "it catches up", s.store(leader, "late", ""))
 		s.down(leader)
 		s.up(leader)
-		s.Eventually(lab.Recovery, "it leads", func() error {
-			_, err := s.request(leader, "POST /v1/operator/raft/transfer-leader?id="+s.Nodes[leader].ID)
-			return lab.Unless(s.Nodes[leader].Store.IsLeader(), "it does not lead: %v", err)
-		})
+		s.makeLead(leader)
 		s.grow("d", "abcd")
 		s.end("abcd", "early late", "", "")
 		s.wantStill()

@@ -80,6 +80,16 @@ func TestCase07EndsWithRecovery(t *testing.T) {
 	})
 }
 
+func TestCase07EndsWithForceLeave(t *testing.T) {
+	withSite(t, "a", func(s *site) {
+		s.bootImageFirst("bc")
+		s.up("b")
+		s.Eventually(10*time.Second, "they meet", s.stopped("a"))
+		s.must("a", "PUT /v1/agent/force-leave/b")
+		s.write("a", "late")
+	})
+}
+
 func TestCase08ImageOfTwoServers(t *testing.T) {
 	for _, tt := range []struct{ dropper, kept, lost string }{{"a", "kept", "doomed"}, {"b", "doomed", "kept"}} {
 		t.Run(tt.dropper, func(t *testing.T) {
@@ -126,7 +136,7 @@ func TestCase09ImageHasAddedServer(t *testing.T) {
 		s.up("bc")
 		s.Eventually(15*time.Second, "they meet", s.stopped("abcd"))
 		s.Consistently(30*time.Second, "nobody gives way", s.stopped("abcd"), s.gaveWay(""))
-		s.Now("the report", s.says("b", "The history of a, d ends with", "The history of b, c ends with", "consul operator raft give-way"))
+		s.Now("the report", s.says("b", "The history of a, d has its own", "The history of b, c has its own", "consul operator raft give-way"))
 		if allies := s.giveWay("a").Allies; strings.Join(allies, "") != "d" {
 			t.Errorf("give-way names %q, want d", allies)
 		}

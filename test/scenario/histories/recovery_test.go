@@ -1,6 +1,7 @@
 package histories_test
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -27,14 +28,18 @@ func forThreeAndFive(t *testing.T, test func(s *site, servers string)) {
 
 func TestCase04NewAddresses(t *testing.T) {
 	forThreeAndFive(t, func(s *site, servers string) {
-		s.down(servers)
+		leader, others := s.leader()
+		s.down(others)
+		_ = s.takesWrite(leader, "unsure")() // the others may elect a server that lacks this entry
+		s.down(leader)
 		for _, key := range keys(servers) {
 			s.Move(s.Nodes[key], "")
 		}
 		s.recover(servers)
-		s.up(servers)
-		s.Consistently(4*time.Second, "DNS does not wait", s.stopped(servers))
-		s.Eventually(5*time.Second, "the cluster starts", s.takesWrite("a", "late"))
+		s.up(others)
+		s.Consistently(4*time.Second, "DNS does not wait", s.stopped(others))
+		s.Eventually(5*time.Second, "the cluster starts", s.takesWrite(others[:1], "late"))
+		s.up(leader)
 		s.end(servers, "early late", "", "")
 		s.wantStill()
 	})
@@ -125,6 +130,16 @@ func TestCase14BothSidesHaveWritten(t *testing.T) {
 			s.end("abc", "early recovered", "majority", "bc")
 		})
 	})
+	t.Run("restart", func(t *testing.T) {
+		withSite(t, "abc", func(s *site) {
+			s.splitByRecovery()
+			s.Down("a", "b", "c")
+			s.up("a")
+			s.Consistently(5*time.Second, "before it meets the others", s.stopped("a"))
+			s.up("bc")
+			s.Consistently(15*time.Second, "afterwards", s.stopped("abc"))
+		})
+	})
 	t.Run("switch one side off", func(t *testing.T) {
 		withSite(t, "abc", func(s *site) {
 			s.splitByRecovery()
@@ -144,6 +159,27 @@ func TestCase14BothSidesHaveWritten(t *testing.T) {
 			s.keepsWriting("b")
 			s.Now("a keeps its data", s.stopped("a"), s.store("a", "recovered", "majority"))
 		})
+	})
+}
+
+// TestCase14KeptHistoryIsLost loses the recovered server just after another one has given way to it.
+func TestCase14KeptHistoryIsLost(t *testing.T) {
+	withSite(t, "abcde", func(s *site) {
+		mend := s.cut("a", "bcde")
+		s.recoverAlone("a")
+		s.write("b", "majority")
+		mend()
+		s.join("a", "b")
+		s.Eventually(10*time.Second, "they meet", s.stopped("abcde"))
+		s.giveWay("b")
+		s.Down("a")
+		s.write("c", "late")
+		s.Eventually(lab.Recovery, "the report", s.says("c", "kept-history-missing", s.raftFile("b", "dropped")))
+		s.Now("b refuses its former history", s.store("b", "", "majority"))
+		s.Down("b")
+		s.Must(os.Remove(s.raftFile("b", "dropped")))
+		s.up("b")
+		s.Eventually(lab.Recovery, "b returns", s.store("b", "majority late", ""))
 	})
 }
 

@@ -240,6 +240,17 @@ func (s *site) awaitVoters(servers string) {
 	}))
 }
 
+func (s *site) makeLead(server string) {
+	s.T.Helper()
+	s.Eventually(lab.Recovery, server+" leads", func() error {
+		if s.Leader() == s.Nodes[server] {
+			return nil
+		}
+		_, err := s.request(server, "POST /v1/operator/raft/transfer-leader?id="+s.Nodes[server].ID)
+		return fmt.Errorf("it does not lead yet: %v", err)
+	})
+}
+
 // saved returns the states that a server has saved before it gave way.
 func (s *site) saved(key string) (states [][]byte) {
 	for _, path := range harness.Good(filepath.Glob(filepath.Join(s.Nodes[key].Dir(), "dropped-history-*.snap")))(s.T) {
@@ -279,6 +290,8 @@ func (s *site) end(servers, kept, lost, droppers string) {
 	s.Consistently(5*time.Second, "the end", s.store(servers, kept, lost))
 	s.Now("the saved histories", s.gaveWay(droppers))
 	for _, server := range keys(droppers) {
+		s.makeLead(server) // its dropped history may have had higher terms
+		s.must(server, "GET /v1/kv/last?consistent")
 		for key := range strings.FieldsSeq(lost) {
 			if states := s.saved(server); len(states) > 0 && !bytes.Contains(states[0], []byte("value of "+key)) {
 				s.T.Errorf("the history that %s has saved lacks the key %s", server, key)

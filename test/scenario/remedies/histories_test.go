@@ -47,7 +47,7 @@ func stopBothSides(f *lab.Fleet, o *operator) advice {
 	o.Up("fra3")
 	f.Insist("fra3", "PUT /v1/kv/dropped", "")
 	o.Up("fra1", "fra2")
-	return o.sees("fra1", "two-histories", "The history of fra1, fra2 ends", "The history of fra3 comes from a recovery")
+	return o.sees("fra1", "two-histories", "The history of fra1, fra2 has its own", "The history of fra3 comes from a recovery")
 }
 
 func recoveryBootsFirst(t *testing.T, r *record) {
