@@ -39,9 +39,13 @@ func (w *world) arguments(m *machine) []string {
 	if m.restore != "" {
 		args = append(args, "-restore="+m.restore)
 	}
-	if m.Server {
+	if m.Server && !w.rareSnapshots {
 		args = append(args, "-hcl", frequentSnapshots)
-	} else {
+	}
+	if m.Server && w.layout.Compacted {
+		args = append(args, "-hcl", shortLog)
+	}
+	if !m.Server {
 		args = append(args, "-hcl", fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL))
 	}
 	return append(args, w.listedArgument(m), "-hcl", w.namer(m.DC).visitorSettings(), "-hcl", fmt.Sprintf(`
@@ -119,7 +123,7 @@ func (w *world) open(m *machine, settings *configs.Settings, move *daemon.Move) 
 	m.host.Up()
 	m.host.Thaw()
 	opts := daemon.Options{
-		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(), Move: move,
+		Logger: w.agentLog(m), Network: m.host, Host: m.system(), Move: move, WallClock: m.wallClock,
 		Clock: func(time.Time) time.Duration { return time.Duration(m.slept.Load()) },
 	}
 	opened, err := lab.Open(w.t.Context(), settings, opts, func() (*configs.Settings, error) { return w.load(m) })

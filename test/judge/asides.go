@@ -13,8 +13,8 @@ import (
 	"consul.internal/test/lab"
 )
 
-// This file runs the machines beside those of the layout: extra machines, former servers and rehearsals. No fault picks them, and
-// package model does not judge their answers. Each shares the cuts of a neighbour instead.
+// This file runs the machines beside those of the layout: extra machines, former servers, rehearsals and copies. No fault picks
+// them, and package model does not judge their answers. Each shares the cuts of a neighbour instead.
 
 // newAside connects an empty machine.
 func (w *world) newAside(name string, neighbour *machine) *machine {
@@ -55,7 +55,7 @@ func (w *world) startAside(m *machine) error {
 		return fmt.Errorf("the configuration of %s is refused: %w", m, err)
 	}
 	opts := daemon.Options{
-		Logger: w.log.Named(m.Name), Network: m.host, Host: m.system(),
+		Logger: w.agentLog(m), Network: m.host, Host: m.system(), WallClock: m.wallClock,
 		Clock: func(time.Time) time.Duration { return 0 },
 	}
 	opened, err := lab.Open(w.t.Context(), settings, opts, load)

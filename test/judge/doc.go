@@ -20,6 +20,10 @@
 // (images.go). Client agents leave and return while their servers restart (reboots.go). A site misses a new root, and first meets a
 // rebuild from a lost snapshot (missed_root.go).
 //
+// Other episodes recover servers with peers.json (recoveries.go), and some of these make a second history (rivals.go, marks.go).
+// Without such a cause, no server may refuse another one, stop or give way (stillness.go). Wrong wall clocks (clocks.go) and data
+// without a lineage (upgrades.go) try to provoke that.
+//
 // Some writers rename objects and move nodes under running drains (renames.go). Two programs in each datacenter contend for a lock
 // (locks.go, locks_check.go). The states of a datacenter's servers are compared with each other and with a snapshot (states.go).
 //

@@ -1,9 +1,7 @@
 package judge
 
 import (
-	"bytes"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/internal/snapfile"
 	"consul.internal/test/judge/model"
 	"consul.internal/test/lab"
 )
@@ -60,7 +57,8 @@ func (w *world) takeImages(dc model.Datacenter) {
 		if _, z := m.agent.Store.State().Zone(nil, privateZone); z == nil && w.copied(dc, zones) {
 			continue
 		}
-		dir := filepath.Join(w.dir, fmt.Sprint("image-", len(w.images)))
+		w.imagesTaken++
+		dir := filepath.Join(w.dir, fmt.Sprint("image-", w.imagesTaken))
 		for _, from := range w.imagedDirs(m) {
 			w.onDisk(lab.CopyDisk(from, filepath.Join(dir, filepath.Base(from))))
 		}
@@ -124,6 +122,11 @@ func (w *world) putMinorityBack() {
 		}
 	}
 	w.sleep(0, 5)
+	var p *permit
+	if img.alone { // no other image can lead a second history
+		p = w.permitAlarms(old.DC)
+		p.mayGiveWay(old)
+	}
 	boot()
 	var acknowledged bool
 	if len(ends) > 0 {
@@ -140,14 +143,15 @@ func (w *world) putMinorityBack() {
 
 	deadline := w.now() + recoveryLimit
 	w.by(G5, deadline, first.isAtAllServers)
-	old.fromImage.Store(false)
+	old.forked.Store(false)
 	w.by(G11, deadline, func() error { return w.takesWrites(old) })
 	w.by(Return, w.now()+followLimit, first.isInAllAnswers)
-	if img.alone { // haveOneHistory checks that no other image has led to a report
+	if img.alone {
 		w.collectHistory(old, second, acknowledged)
+		p.end()
 	}
 	w.confirmRollback()
-	w.must(old, http.MethodPut, "/v1/catalog/deregister", object{"Node": first.node})
+	first.remove()
 	w.change(func() { w.ledger.open = true })
 }
 
@@ -165,78 +169,9 @@ func (w *world) startFromImage(i image) {
 		w.onDisk(os.RemoveAll(dir))
 		w.onDisk(lab.CopyDisk(filepath.Join(i.dir, filepath.Base(dir)), dir))
 	}
-	m.fromImage.Store(true)
+	m.forked.Store(true)
 	w.change(func() { m.resets++ })
 	w.start(m)
-}
-
-const registerPath = "/v1/catalog/register"
-
-// mark is an external node that tells two histories apart. Both give it the same name, and the address of one of their servers.
-type mark struct {
-	*world
-	node, history string
-	server        *machine
-}
-
-func (w *world) newMark(history string, server *machine) mark {
-	return mark{w, fmt.Sprint("mark", w.rounds), fmt.Sprintf("the %s history of round %d", history, w.rounds), server}
-}
-
-func (k mark) registration() object {
-	return object{"Node": k.node, "Address": k.server.ip, "NodeMeta": object{"history": k.history}}
-}
-
-// isAtAllServers returns an error unless each server of the datacenter has applied the mark.
-func (k mark) isAtAllServers() error {
-	for _, m := range k.servers(k.server.DC) {
-		if _, nodes := m.agent.Store.State().Inventory(nil).Nodes(k.node); len(nodes) != 1 || nodes[0].Address != k.server.ip {
-			return fmt.Errorf("%s lacks the node %s at %s, which was acknowledged before one of three servers was put back", m, k.node, k.server.ip)
-		}
-	}
-	return nil
-}
-
-// isInAllAnswers returns an error unless each agent with a valid DNS token gives the mark as its current answer.
-func (k mark) isInAllAnswers() error {
-	for _, m := range k.active() {
-		if err := resolves(m, k.node+".node."+k.server.DC.String(), k.server); err != nil && k.isToken(m.token) {
-			return err
-		}
-	}
-	return nil
-}
-
-// collectHistory checks the limit of G5: a server saves and reports the history that it drops. The operator then moves the file away.
-func (w *world) collectHistory(m *machine, dropped mark, acknowledged bool) {
-	var saved bool
-	for _, r := range m.agent.Store.Forks().Reports(w.t.Context()) {
-		if r.Node != m.node {
-			continue
-		}
-		for _, path := range r.Saved {
-			w.count(&w.counts.Rare, rareGaveWay)
-			saved = saved || bytes.Contains(w.readSnapshot(path), []byte(dropped.history))
-			w.onDisk(os.Remove(path))
-		}
-	}
-	if acknowledged && !saved {
-		w.abort(G5, "%s has dropped a write that it had acknowledged, and reports no file that contains it", m)
-	}
-}
-
-// readSnapshot returns the encoded state in a snapshot file.
-func (w *world) readSnapshot(path string) (state []byte) {
-	archive, err := os.ReadFile(path)
-	w.onDisk(err)
-	_, err = snapfile.Stream(bytes.NewReader(archive), func(r io.Reader) (err error) {
-		state, err = io.ReadAll(r)
-		return err
-	})
-	if err != nil {
-		w.abort(G5, "the saved history %s is no valid snapshot: %v", filepath.Base(path), err)
-	}
-	return state
 }
 
 // confirmRollback ends the report that a second history makes when it meets a client agent with a later gossip key.

@@ -42,6 +42,12 @@ func unaskedEnrolled(l *Layout) bool { return !l.Asked && l.Enrolled }
 // largeUnasked is for steps that can give a datacenter two histories. Package model knows one catalog for each.
 func largeUnasked(l *Layout) bool { return hasLarge(l) && !l.Asked }
 
+// keepsLineages is for steps whose two histories only the lineages tell apart. Without those, raft may overwrite the shorter log
+// (a limit of G16).
+func keepsLineages(l *Layout) bool { return largeUnasked(l) && !l.Upgraded }
+
+func largeUpgraded(l *Layout) bool { return hasLarge(l) && l.Upgraded }
+
 // unenrolled is for steps that an identity rules out: it fixes the node name, and always has a DNS token.
 func unenrolled(l *Layout) bool      { return !l.Enrolled }
 func largeUnenrolled(l *Layout) bool { return hasLarge(l) && unenrolled(l) }
@@ -128,9 +134,18 @@ func lifeKinds() []kind {
 		{"init -restore after a loss", episode, 3, enrolled, whole((*world).rebuildSite)},
 		{"init -restore after a theft", episode, 2, unaskedEnrolled, whole((*world).rebuildStolenSite)},
 		{"init -restore beside a live site", episode, 1, enrolled, whole((*world).rehearse)},
-		{minorityPutBack, episode, 3, largeUnasked, whole((*world).putMinorityBack)},
+		{minorityPutBack, episode, 3, keepsLineages, whole((*world).putMinorityBack)},
 		{leavesDuringRestarts, episode, 2, nil, whole((*world).leaveDuringRestarts)},
 		{rootMissed, episode, 2, unaskedEnrolled, whole((*world).missRoot)},
+		{majorityLost, episode, 2, largeUnasked, whole((*world).loseMajority)},
+		{"two survivors recovered", episode, 1, largeUnasked, whole((*world).recoverTwo)},
+		{"all servers recovered", episode, 1, largeUnasked, whole((*world).recoverAll)},
+		{recoveryAbandoned, episode, 1, largeUnasked, whole((*world).abandonRecovery)},
+		{"lost server returns with newer data", episode, 1, keepsLineages, whole((*world).returnWithNewerData)},
+		{"recovery beside a majority", episode, 1, largeUnasked, whole((*world).recoverBesideMajority)},
+		{recoveryDrill, episode, 1, largeUnasked, whole((*world).drill)},
+		{"fast clock corrected", episode, 1, hasLarge, whole((*world).correctClock)},
+		{"upgraded server leads", episode, 3, largeUpgraded, whole((*world).leadAfterUpgrade)},
 	}
 }
 
@@ -149,7 +164,20 @@ func enrolmentKinds() []kind {
 	}
 }
 
+// stillnessKinds lists the steps that a plan adds to its rounds to provoke false alarms (stillness.go). They are not in kinds, because
+// anyFault would then draw other faults for the kept plans.
+func stillnessKinds() []kind {
+	return []kind{
+		{clockJumps, command, 1, nil, whole((*world).jumpClock)},
+		{"server upgraded", fault, 1, func(l *Layout) bool { return l.Upgraded }, func(w *world) undo { return w.upgraded(w.anyServer()) }},
+	}
+}
+
 const (
+	clockJumps           = "clock jumps"
+	majorityLost         = "majority lost"
+	recoveryAbandoned    = "recovery abandoned"
+	recoveryDrill        = "recovery drill"
 	rootReplaced         = "root replaced"
 	rootMissed           = "site misses a root and meets a rebuild"
 	minorityPutBack      = "minority put back"
@@ -163,6 +191,7 @@ func rareKinds() []string {
 		"init -restore beside a live site",
 		"promote", "handover", "dead primary replaced", "cut-off primary replaced", "rival promotions",
 		rootReplaced, rootMissed, "agent renamed", minorityPutBack, leavesDuringRestarts,
+		majorityLost, recoveryAbandoned, recoveryDrill,
 	}
 }
 
@@ -188,11 +217,14 @@ func weighted(all []kind, l *Layout) (found []kind) {
 	return found
 }
 
-func isEnrolment(s Step) bool {
-	return slices.ContainsFunc(enrolmentKinds(), func(k kind) bool { return k.name == s.Kind })
+// fitsEpisode reports whether a step may share the round of an episode.
+func fitsEpisode(s Step) bool {
+	return s.Kind == clockJumps || slices.ContainsFunc(enrolmentKinds(), func(k kind) bool { return k.name == s.Kind })
 }
 
-func allKinds() []kind { return slices.Concat(kinds(), lifeKinds(), enrolmentKinds()) }
+func allKinds() []kind {
+	return slices.Concat(kinds(), lifeKinds(), enrolmentKinds(), stillnessKinds())
+}
 
 func kindNamed(name string) (kind, bool) {
 	for _, k := range allKinds() {

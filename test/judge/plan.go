@@ -41,6 +41,8 @@ type Layout struct {
 	Proxied    bool               `json:",omitempty"` // the names are also read on the steered port
 	Listed     bool               `json:",omitempty"` // so are its lists, at some agents
 	Enrolled   bool               `json:",omitempty"` // "consul init" and "consul enroll" build it, and the linked sites are branches
+	Compacted  bool               `json:",omitempty"` // each snapshot compacts the servers' logs
+	Upgraded   bool               `json:",omitempty"` // servers may start without a lineage, as after an upgrade from 0.5.0
 }
 
 // Round is some steps that overlap. After it all faults are repaired, and the promises are checked.
@@ -106,6 +108,7 @@ func Draw(seed uint64, rounds int) Plan {
 		}
 		p.Rounds = append(p.Rounds, round)
 	}
+	p.provokeAlarms()
 	return p
 }
 
@@ -115,6 +118,22 @@ func (p *Plan) drawReaders() {
 	r := rand.New(rand.NewPCG(p.Seed, 3))
 	p.Layout.Proxied = p.Layout.Asked && r.IntN(2) == 0
 	p.Layout.Listed = p.Layout.Proxied && r.IntN(2) == 0
+}
+
+// provokeAlarms inserts steps of stillnessKinds before the last step of each round, which may be an episode. It has its own generator,
+// as drawReaders has.
+func (p *Plan) provokeAlarms() {
+	r := rand.New(rand.NewPCG(p.Seed, 4))
+	for i := range p.Rounds {
+		steps := p.Rounds[i].Steps
+		last, _ := kindNamed(steps[len(steps)-1].Kind)
+		for range r.IntN(3 + len(steps)/4) {
+			if s := drawStep(r, pick(r, weighted(stillnessKinds(), &p.Layout))); last.class != episode || fitsEpisode(s) {
+				steps = slices.Insert(steps, r.IntN(len(steps)), s)
+			}
+		}
+		p.Rounds[i].Steps = steps
+	}
 }
 
 func drawFocus(r *rand.Rand, l *Layout) model.Datacenter {
@@ -184,6 +203,8 @@ func drawLayout(r *rand.Rand) Layout {
 			l.Zoneless = append(l.Zoneless, dc)
 		}
 	}
+	l.Compacted = r.IntN(2) == 0
+	l.Upgraded = l.Compacted && r.IntN(2) == 0
 	return l
 }
 

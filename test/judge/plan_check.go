@@ -30,7 +30,7 @@ func (p *Plan) check() error {
 				return fmt.Errorf("round %d has the step %q, which does not fit the layout: see test/judge/kinds.go", i+1, s.Kind)
 			case min(s.After, s.Lasts) < 0 || max(s.After, s.Lasts) > maxMilliseconds:
 				return fmt.Errorf("round %d has the step %q with a negative time, or one above %d ms", i+1, s.Kind, maxMilliseconds)
-			case k.class == episode && len(slices.DeleteFunc(slices.Clone(r.Steps), isEnrolment)) > 1:
+			case k.class == episode && len(slices.DeleteFunc(slices.Clone(r.Steps), fitsEpisode)) > 1:
 				return fmt.Errorf("round %d has the episode %q, which needs a round to itself", i+1, s.Kind)
 			case s.Kind == rootReplaced && slices.ContainsFunc(r.Steps, needsPresentRoot):
 				return fmt.Errorf("round %d replaces the root, so its backups are useless for init -restore", i+1)
@@ -55,6 +55,8 @@ func (l *Layout) check() error {
 		return fmt.Errorf("the layout's Enrolled needs TLS and Replicates, and replaces Encrypted")
 	case l.Enrolled && (len(l.Zoneless) > 0 || l.Hub != dc1):
 		return fmt.Errorf("the layout's Enrolled rules out Zoneless, and needs the Hub 0")
+	case l.Upgraded && !l.Compacted:
+		return fmt.Errorf("the layout's Upgraded needs Compacted")
 	case l.Steered && !l.Asked:
 		return fmt.Errorf("the layout's Steered needs Asked")
 	case l.Proxied && !l.Asked:

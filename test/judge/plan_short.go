@@ -45,6 +45,7 @@ func DrawShort(seed uint64) Plan {
 		}
 		p.Rounds = append(p.Rounds, Round{Focus: focus, Steps: steps})
 	}
+	p.provokeAlarms()
 	return p
 }
 

@@ -22,6 +22,8 @@ const (
 	G11         Promise = "G11"         // the cluster recovers by itself
 	G12         Promise = "G12"         // replication never destroys the last copy
 	G13         Promise = "G13"         // other name servers disturb only their own names
+	G16         Promise = "G16"         // a server drops a history only for a majority or an operator, and saves it first
+	Stillness   Promise = "stillness"   // no server refuses, stops or gives way without a second history or a peers.json
 	Leftovers   Promise = "leftovers"   // no session outlives its TTL, and no subscription its agent
 	Locks       Promise = "locks"       // no lock has two holders, and a lock ends with its session, its check or its node
 	States      Promise = "states"      // the servers of a datacenter have the same state, which a snapshot keeps whole

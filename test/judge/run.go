@@ -52,6 +52,7 @@ func Run(t *testing.T, opts Options) Result {
 	if left != "" {
 		w.fail(Failure{Leftovers, "goroutines have outlived the agents:\n" + left})
 	}
+	w.judgeAlarms()
 	verdict := model.Judge(&w.record)
 	c := w.counts
 	c.Seeds, c.Time, c.Forms, c.Rules = 1, w.ended, forms(w.record.Answers), verdict.Judged
@@ -80,6 +81,7 @@ func (w *world) reportProgress(report func()) (stop func()) {
 
 // hasFailed reports whether a promise is broken so far. It leaves out the latest answers, whose truth may not be recorded yet.
 func (w *world) hasFailed() bool {
+	w.judgeAlarms()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	recorded := func(v model.Violation) bool { return v.Answer.Done < w.now()-time.Second }
@@ -94,6 +96,7 @@ func (w *world) run() {
 	defer users.Wait()
 	defer cancel()
 	w.startUpstreams(ctx, &users)
+	users.Go(func() { w.watchDisks(ctx) })
 	w.build()
 	w.startSessions(ctx, &users)
 	w.startOutsideAskers(ctx, &users)

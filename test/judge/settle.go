@@ -61,7 +61,9 @@ func (w *world) settle() {
 	w.by(Addresses, healed+followLimit, w.catalogsHaveMachines)
 	w.by(Addresses, healed+poolLimit, w.poolHasServers)
 	w.by(Status, max(healed+2*followLimit, w.now()+followLimit), w.statusIsRight)
-	w.by(G5, w.now(), w.haveOneHistory)
+	for dc := range w.layout.datacenters() {
+		w.by(Stillness, w.now(), func() error { return w.hasOneHistory(dc) })
+	}
 	w.by(Readiness, w.now()+followLimit, w.allAreReady)
 	w.by(Status, w.now()+followLimit, w.lastingFaultsAreShown)
 	if w.layout.Enrolled {
@@ -113,28 +115,30 @@ func (w *world) takesWrites(m *machine) error {
 	return err
 }
 
-// haveOneHistory checks that no server reports a fork. Only putMinorityBack causes one, and it ends the report.
-func (w *world) haveOneHistory() error {
-	for dc := range w.layout.datacenters() {
-		m := w.servers(dc)[0]
-		if reports := m.agent.Store.Forks().Reports(w.t.Context()); len(reports) > 0 {
-			return fmt.Errorf("%s reports a second history: %+v", m, reports)
-		}
-	}
-	return nil
-}
-
-// eachLeads makes each server the leader in turn, and writes (G11). A new server first needs 10 s to get its vote.
+// eachLeads makes each server the leader in turn. A new server first needs 10 s to get its vote.
 func (w *world) eachLeads(dc model.Datacenter) {
 	for _, m := range w.servers(dc) {
-		w.by(G11, w.now()+recoveryLimit, func() error {
-			if !m.agent.Store.IsLeader() {
-				_, err := w.send(w.t.Context(), m, transferTo(m))
-				return errors.Join(fmt.Errorf("%s does not lead", m), err)
-			}
-			return w.takesWrites(m)
-		})
+		w.makeLeader(m)
 	}
+}
+
+// makeLeader transfers the leadership to a server, and writes there (G11).
+func (w *world) makeLeader(m *machine) {
+	w.by(G11, w.now()+recoveryLimit, func() error {
+		if notLeader := leads(m); notLeader != nil {
+			_, err := w.send(w.t.Context(), m, transferTo(m))
+			return errors.Join(notLeader, err)
+		}
+		return w.takesWrites(m)
+	})
+}
+
+// leads returns an error unless a running server is the leader.
+func leads(m *machine) error {
+	if !m.agent.Store.IsLeader() {
+		return fmt.Errorf("%s does not lead", m)
+	}
+	return nil
 }
 
 // copied reports whether a datacenter is meant to have the primary's objects of a scope.

@@ -45,7 +45,7 @@ func (w *world) watchCatalog(m *machine, agent *Agent) {
 	cluster := w.truth[m.DC].cluster
 	w.mu.Unlock()
 	commit := func(index uint64) {
-		if !agent.crashed.Load() && !m.fromImage.Load() {
+		if !agent.crashed.Load() && !m.forked.Load() {
 			w.commit(m.DC, cluster, index, s.State())
 		}
 	}

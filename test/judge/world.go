@@ -47,6 +47,7 @@ type world struct {
 
 	tokens, addresses int // numbers of those issued
 	asides            int
+	imagesTaken       int
 	primary           model.Datacenter // as of the last round, or of a later promotion
 	promoted          bool             // the round has promoted primary, and must end with it
 
@@ -66,6 +67,8 @@ type world struct {
 	timeOff  time.Duration // the sum of those times
 	watchers sync.WaitGroup
 	unwatch  context.CancelFunc
+
+	stillness stillness
 
 	counting sync.Mutex
 	counts   Counts
@@ -91,6 +94,7 @@ type world struct {
 	failures   []Failure
 
 	registrations registrations
+	rareSnapshots bool // servers start without frequentSnapshots
 }
 
 // machine is a host with an agent.
@@ -101,8 +105,10 @@ type machine struct {
 	slept atomic.Int64 // the time that only its clock has counted
 	busy  bool         // a fault is using the machine
 	spare atomic.Bool  // see model.Machine
-	// fromImage is set while a server may hold a second history, which is not the truth.
-	fromImage atomic.Bool
+	// forked is set while a server may hold a second history, which is not the truth.
+	forked atomic.Bool
+	// clockError is the time by which its wall clock is fast; see clocks.go.
+	clockError atomic.Int64
 	// restore is the archive that the next start uses; optional.
 	restore string
 	closing sync.WaitGroup
@@ -144,7 +150,7 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 	w := &world{
 		t: t, opts: opts, layout: layout, dir: dir, began: time.Now(), random: rand.New(rand.NewPCG(seed, 0)), net: memnet.New(seed),
 		cuts: map[cut]int{}, policies: map[string]*model.Policy{}, serials: newSerials(),
-		counts: Counts{Steps: map[string]int{}},
+		counts: Counts{Steps: map[string]int{}}, stillness: stillness{breaches: map[Promise]breach{}},
 		record: model.Record{Hub: layout.Hub, Reports: map[netip.Addr][]time.Duration{}},
 	}
 	w.net.SetTrace(opts.Trace)
@@ -177,7 +183,7 @@ func (w *world) newLogger() *zap.Logger {
 	enc.EncodeTime = func(at time.Time, out zapcore.PrimitiveArrayEncoder) { out.AppendString(model.Clock(at.Sub(w.began))) }
 	out, level := w.opts.Log, zap.InfoLevel
 	if out == nil {
-		out, level = io.Discard, zap.ErrorLevel
+		out, level = io.Discard, zap.WarnLevel // agentLog reads the warnings
 	} else if w.opts.Debug {
 		level = zap.DebugLevel
 	}
