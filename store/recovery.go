@@ -60,7 +60,8 @@ func (r *Recovery) readMembers() error {
 	if err := disklog.ReadSealed(filepath.Join(r.dir, membersFile), membersMagic, &m); err != nil {
 		return fmt.Errorf(
 			"could not read the list of servers: %w. "+
-				"If this server was part of a cluster, start and stop it once, which writes the list again", err)
+				"If this server still has its raft log, start and stop it once, which writes the list again. "+
+				"A server whose data_dir was emptied has nothing to recover", err)
 	}
 	if r.Self = m.Self; r.Self == "" { // written by a release without this field
 		id, err := untrusted.ReadFile(filepath.Join(filepath.Dir(r.dir), "node-id"), 1<<10)

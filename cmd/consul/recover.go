@@ -84,7 +84,11 @@ func remainingPeers(r *store.Recovery, keep []string) ([]store.Peer, error) {
 				matches++
 			}
 		}
-		if matches != 1 {
+		if matches == 0 {
+			return nil, fmt.Errorf("-keep=%s matches 0 of the present servers: check the name. "+
+				"If that server was removed earlier, its data are older, so leave it out", name)
+		}
+		if matches > 1 {
 			return nil, fmt.Errorf("-keep=%s matches %d of the present servers: give the ID of one", name, matches)
 		}
 	}
