@@ -162,6 +162,7 @@ func (s *script) say(line string) []string {
 //	wipe NAME [id=N]                empty its data directory
 //	age NAME 200h                   say in its data directory that it last ran so long ago
 //	recover NAME                    make a server that is down the only voter, by peers.json
+//	giveway NAME...                 make a server drop its history for the other one
 //	cut A B | cutoneway A B | isolate A | heal | loss 30% | delay 100ms
 //	block PORT NAME...              drop what arrives at this port of the machines, until heal
 //	freeze|thaw NAME                SIGSTOP and SIGCONT
@@ -191,7 +192,7 @@ func (s *script) run(f []string) ([]string, error) {
 	switch f[0] {
 	case "server", "client":
 		return nil, s.define(f)
-	case "start", "stop", "leave", "kill", "restart", "move", "isolate", "wipe", "recover":
+	case "start", "stop", "leave", "kill", "restart", "move", "isolate", "wipe", "recover", "giveway":
 		return s.each(f)
 	case "cut", "cutoneway", "heal", "loss", "delay":
 		return nil, s.disturb(f)
@@ -370,6 +371,8 @@ func (s *script) each(f []string) ([]string, error) {
 			c.Move(n, "")
 		case "recover":
 			err = recoverAlone(n)
+		case "giveway":
+			_, err = n.Store.Forks().GiveWay(c.T.Context(), false)
 		case "isolate":
 			c.Net.Isolate(n.IP)
 		case "wipe":
