@@ -1,7 +1,7 @@
 #!/bin/bash
 # test-machines.sh BINARY [OPTION...]: packages BINARY, and runs test/machines with the OPTIONs of go test. It needs root and Debian.
 # The packages of the release FROM, of 0.4.0 and of 0.5.0, and a layer with the Debian packages of the machines, are cached.
-# FORMATS may add rpm.
+# FORMATS may add rpm. NO_CASES=1 leaves out the two old packages, which only the tests named case-* install.
 set -euo pipefail
 binary=$(realpath "$1") go=${GO:-go} from=${FROM:-babaf26} formats=${FORMATS:-deb}
 cd "$(dirname "$0")/.."
@@ -61,8 +61,10 @@ flock 9
 [ -e "$layer" ] || make_layer
 tar -C "$work/layer" --xattrs --xattrs-include='*' -xf "$layer"
 for format in $formats; do add_release "$from" "consul-former.$format"; done
-add_release 5a8391f consul-0.4.0.deb
-add_release 7364b34 consul-0.5.0.deb
+if [ -z "${NO_CASES:-}" ]; then
+	add_release 5a8391f consul-0.4.0.deb
+	add_release 7364b34 consul-0.5.0.deb
+fi
 exec 9<&-
 
 cp "$binary" "$work/bin/consul" # leaves out the programs beside it
