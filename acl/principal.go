@@ -13,6 +13,8 @@ type Principal struct {
 	Accessor string     // accessor ID; "" if ACLs are disabled
 	Ends     *time.Time // when the token expires; nil means never
 	Rules    string     // fingerprint of the rules; "" if ACLs are disabled
+	// Remote is nil unless the principal comes from a token's policies; see InRemote.
+	Remote *RemoteRights
 
 	resolved *Resolution // the servers' reply; nil if the down policy produced this principal
 	dryRun   *dryRun     // nil except in a principal that DryRun returned

@@ -187,6 +187,14 @@ func (r *Resolver) Expire(secret string) {
 	}
 }
 
+// Recheck looks a cached token up again, without waiting for the result.
+func (r *Resolver) Recheck(secret string) {
+	if secret != "" && r.Cached(secret) != nil {
+		r.Expire(secret)
+		r.ask(secret)
+	}
+}
+
 // Resolved returns the servers' last reply for secret, for callers that evaluate the policies
 // themselves. It returns an error if no such reply is available.
 func (r *Resolver) Resolved(ctx context.Context, secret string) (*Resolution, error) {
@@ -235,7 +243,7 @@ func (r *Resolver) ask(secret string) *lookup {
 func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error) {
 	var fresh *Principal
 	if err == nil {
-		fresh, err = r.newPrincipal(said)
+		fresh, err = r.newPrincipal(secret, said)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -265,13 +273,16 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error)
 	}
 }
 
-func (r *Resolver) newPrincipal(said *Resolution) (*Principal, error) {
+func (r *Resolver) newPrincipal(secret string, said *Resolution) (*Principal, error) {
 	g := Grants{Policies: said.Policies}
 	a, err := g.Authorizer(r.cfg.Datacenter, r.cfg.Options)
 	if err != nil {
 		return nil, fault.With(fault.Denied, err)
 	}
-	return &Principal{Authorizer: a, Accessor: said.Accessor, Ends: said.Ends, Rules: g.Fingerprint(r.cfg.Datacenter), resolved: said}, nil
+	return &Principal{
+		Authorizer: a, Accessor: said.Accessor, Ends: said.Ends, Rules: g.Fingerprint(r.cfg.Datacenter),
+		Remote: NewRemoteRights(secret, said, r.cfg.Options), resolved: said,
+	}, nil
 }
 
 // UsesExpired reports whether the down policy lets a token keep its last known rights.

@@ -26,7 +26,7 @@ const (
 	blocksRetry = 10 * time.Second
 )
 
-// blocks tracks the tokens that are blocked in the local datacenter. The agent's token caches do not reflect blocks.
+// blocks tracks the tokens that are blocked in the local datacenter. A client agent's token cache does not reflect blocks.
 type blocks struct {
 	wake    chan struct{} // tells WatchBlocks to start watching; capacity 1
 	blocked atomic.Pointer[[]acl.Digest]
@@ -125,35 +125,17 @@ func (b *blocks) ended(now []acl.Digest) []acl.Digest {
 	return slices.DeleteFunc(slices.Clone(*before), func(d acl.Digest) bool { return slices.Contains(now, d) })
 }
 
-// forget removes the given tokens from all caches, so that a deleted token does not work again when its block ends.
+// forget removes the given tokens from the cache, so that a deleted token does not work again when its block ends.
 func (g *Guard) forget(gone []acl.Digest) {
-	if len(gone) == 0 {
-		return
+	if len(gone) > 0 {
+		g.cache.Forget(func(accessor string) bool { return slices.Contains(gone, acl.AccessorDigest(accessor)) })
 	}
-	isGone := func(accessor string) bool { return slices.Contains(gone, acl.AccessorDigest(accessor)) }
-	if g.cache != nil {
-		g.cache.Forget(isGone)
-	}
-	g.remote.mu.Lock()
-	defer g.remote.mu.Unlock()
-	for _, cache := range g.remote.caches {
-		cache.Forget(isGone)
-	}
-}
-
-// unlessBlocked resolves a token through cache. It returns acl.ErrBlocked if the token is blocked.
-func (g *Guard) unlessBlocked(ctx context.Context, cache *acl.Resolver, secret string) (*acl.Principal, error) {
-	g.blocks.await(ctx)
-	if err := g.checkBlock(cache, secret); err != nil {
-		return nil, err
-	}
-	return cache.Principal(ctx, secret)
 }
 
 // checkBlock returns acl.ErrBlocked if the token is known to be blocked.
-func (g *Guard) checkBlock(cache *acl.Resolver, secret string) error {
+func (g *Guard) checkBlock(secret string) error {
 	// Take the accessor ID from the cache. The result of cache.Principal lacks the ID if it comes from the down policy.
-	said, blocked := cache.Cached(secret), g.blocks.blocked.Load()
+	said, blocked := g.cache.Cached(secret), g.blocks.blocked.Load()
 	if said != nil && blocked != nil && len(*blocked) > 0 && slices.Contains(*blocked, acl.AccessorDigest(said.Accessor)) {
 		return acl.ErrBlocked(said.Accessor, g.cfg.Datacenter)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/tokens"
+	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
 
@@ -50,7 +51,6 @@ type Guard struct {
 	recovery *acl.Principal // principal for the recovery token, which is resolved without servers
 	others   Resolver
 	cache    *acl.Resolver // nil on a server
-	remote   remoteRights
 	blocks   blocks
 	allow    atomic.Bool // the default policy is allow
 }
@@ -64,7 +64,6 @@ func New(cfg Config, deps Deps) (*Guard, error) {
 	g := &Guard{cfg: cfg, deps: deps, others: deps.Server, recovery: &acl.Principal{
 		Authorizer: acl.NewAuthorizer(rules, acl.Options{}), Accessor: "agent-recovery:" + cfg.Node,
 	}}
-	g.remote.caches = map[string]*acl.Resolver{}
 	g.blocks.wake = make(chan struct{}, 1)
 	g.allow.Store(cfg.Resolver.Options.DefaultAllow)
 	if deps.Server != nil {
@@ -82,7 +81,6 @@ func New(cfg Config, deps Deps) (*Guard, error) {
 
 // Close ends the lookups that are in progress.
 func (g *Guard) Close() error {
-	g.remote.close()
 	if g.cache == nil {
 		return nil
 	}
@@ -102,11 +100,24 @@ func (g *Guard) Principal(ctx context.Context, secret string) (*acl.Principal, e
 	return who.DryRun(func(p acl.Permission) { g.deps.DryRun.Report(ctx, who.Accessor, p) }), nil
 }
 
+// PrincipalIn returns the permissions of a token in the given datacenter, which must exist but need not be reachable.
+func (g *Guard) PrincipalIn(ctx context.Context, datacenter, secret string) (*acl.Principal, error) {
+	who, err := g.Principal(ctx, secret)
+	if err != nil || catalog.EqualFold(datacenter, g.cfg.Datacenter) {
+		return who, err
+	}
+	return who.InRemote(catalog.Fold(datacenter))
+}
+
 func (g *Guard) resolve(ctx context.Context, secret string) (*acl.Principal, error) {
 	if g.cache == nil {
 		return g.others.Principal(ctx, secret)
 	}
-	return g.unlessBlocked(ctx, g.cache, secret)
+	g.blocks.await(ctx)
+	if err := g.checkBlock(secret); err != nil {
+		return nil, err
+	}
+	return g.cache.Principal(ctx, secret)
 }
 
 // Offline returns the permissions that a token has while no server answers. A client agent does not try to reach one.
@@ -114,7 +125,7 @@ func (g *Guard) Offline(ctx context.Context, secret string) (*acl.Principal, err
 	if g.cache == nil {
 		return g.others.Principal(acl.NoWait(ctx), secret)
 	}
-	if err := g.checkBlock(g.cache, secret); err != nil {
+	if err := g.checkBlock(secret); err != nil {
 		return nil, err
 	}
 	return g.cache.Offline(secret)
@@ -124,6 +135,14 @@ func (g *Guard) Offline(ctx context.Context, secret string) (*acl.Principal, err
 func (g *Guard) Expire(secret string) {
 	if g.cache != nil {
 		g.cache.Expire(secret)
+	}
+}
+
+// Refused makes a client agent look up a token that the servers have refused in a call, so that an outage does not bring it back.
+// The refusal alone proves nothing: a write with a local token may have gone on to the primary datacenter.
+func (g *Guard) Refused(secret string) {
+	if g.cache != nil {
+		g.cache.Recheck(secret)
 	}
 }
 
@@ -146,5 +165,4 @@ func (g *Guard) HidesService(ctx context.Context, name string) bool {
 func (g *Guard) SetDefault(allow bool) {
 	g.others.SetDefault(allow)
 	g.allow.Store(allow)
-	g.remote.setDefault(allow)
 }

@@ -91,13 +91,16 @@ func (c *Replies) Call(ctx context.Context, method string, in, out any) error {
 }
 
 // forward passes a call to the servers. If the result shows that the call's token is not valid, forward drops the token's replies.
-// The agent's token cache does not learn of that, because the servers check the tokens of forwarded calls.
+// It also tells the agent's token cache, because the servers check the tokens of forwarded calls.
 func (c *Replies) forward(ctx context.Context, method string, in, out any) error {
 	err := c.next.Call(ctx, method, in, out)
 	if endsToken(method, in, err) {
 		target := cmp.Or(rpc.DatacenterOf(in), c.datacenter)
 		// A remote datacenter speaks only for itself: it may have blocked the token, or may not have replicated it yet.
 		c.last.dropOwned(ownerOf(rpc.TokenOf(in)), func(e *entry) bool { return target == c.datacenter || target == e.target })
+		if target == c.datacenter && c.tokens.Refused != nil {
+			c.tokens.Refused(rpc.TokenOf(in))
+		}
 	}
 	return err
 }

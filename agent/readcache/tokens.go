@@ -11,12 +11,14 @@ import (
 	"consul.internal/rpc"
 )
 
-// Tokens resolves ACL tokens. Both functions are nil if ACLs are disabled.
+// Tokens resolves ACL tokens. The functions are nil if ACLs are disabled.
 type Tokens struct {
 	// Principal returns the rights of a token. It may ask the servers.
 	Principal func(ctx context.Context, secret string) (*acl.Principal, error)
 	// Offline returns the rights that a token has while no server answers, by acl.down_policy.
 	Offline func(ctx context.Context, secret string) (*acl.Principal, error)
+	// Refused reports that the local servers have not accepted a token. It does not block.
+	Refused func(secret string)
 }
 
 // rights identifies what a token may read.

@@ -84,10 +84,11 @@ type Identity struct {
 	Rules string // fingerprint of Auth's rules
 
 	policies []*acl.Policy // includes policies that apply only in other datacenters
+	remote   *acl.RemoteRights
 }
 
 func (b *Identity) principal() *acl.Principal {
-	return &acl.Principal{Authorizer: b.Auth, Accessor: b.Token.AccessorID, Ends: b.Token.ExpirationTime, Rules: b.Rules}
+	return &acl.Principal{Authorizer: b.Auth, Accessor: b.Token.AccessorID, Ends: b.Token.ExpirationTime, Rules: b.Rules, Remote: b.remote}
 }
 
 // version identifies the ACL state and default policy from which permissions were computed.
@@ -169,7 +170,9 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 			return nil, fault.Newf(fault.Denied,
 				"could not evaluate the rules of the token with AccessorID '%s': %w", token.AccessorID, err)
 		}
-		b = &Identity{token, auth.WithDefault(stamp.policy.allow), grants.Fingerprint(r.cfg.Datacenter), grants.Policies}
+		said := &acl.Resolution{Accessor: token.AccessorID, Policies: grants.Policies, Global: !token.Local}
+		remote := acl.NewRemoteRights(secret, said, r.cfg.Options)
+		b = &Identity{token, auth.WithDefault(stamp.policy.allow), grants.Fingerprint(r.cfg.Datacenter), grants.Policies, remote}
 		r.cache.put(stamp, secret, b)
 	}
 	if b.Token.Expired(time.Now()) {
@@ -203,7 +206,8 @@ func (r *Authorizer) authenticateAtPrimary(ctx context.Context, secret string) (
 	if err := cmp.Or(r.Blocked(secret), err); err != nil {
 		return nil, err
 	}
-	return &Identity{&acl.Token{AccessorID: b.Accessor, SecretID: secret, ExpirationTime: b.Ends}, b.Authorizer, b.Rules, b.Policies()}, nil
+	token := &acl.Token{AccessorID: b.Accessor, SecretID: secret, ExpirationTime: b.Ends}
+	return &Identity{token, b.Authorizer, b.Rules, b.Policies(), b.Remote}, nil
 }
 
 // Principal resolves a token secret for this agent's DNS and HTTP servers.

@@ -15,12 +15,12 @@ import (
 // The rules argument is the authorizer's fingerprint.
 func nameFilter(a *acl.Authorizer, rules string, anonymous bool) view.Filter {
 	f := view.Filter{Rules: "all", DefaultDeny: !a.DefaultAllow()}
-	if !readsAll(a) {
+	if !a.ReadsCatalog() {
 		f.Service = func(name string) bool { return a.Allowed(acl.Service, name, acl.Read) }
 		f.Node = func(name string) bool { return a.Allowed(acl.Node, name, acl.Read) }
 		f.Defaults = a.Any(acl.Service, "", acl.Read)
 	}
-	if !readsAll(a) || !a.Under(acl.Intention, "", acl.Read) {
+	if !a.ReadsCatalog() || !a.Under(acl.Intention, "", acl.Read) {
 		f.Rules = rules
 		f.Intentions = func(name string) bool {
 			return a.Allowed(acl.Intention, name, acl.Read) && (name == catalog.AllServices || a.Allowed(acl.Service, name, acl.Read))
@@ -41,16 +41,12 @@ func nameFilter(a *acl.Authorizer, rules string, anonymous bool) view.Filter {
 	return f
 }
 
-func readsAll(a *acl.Authorizer) bool {
-	return a.Under(acl.Service, "", acl.Read) && a.Under(acl.Node, "", acl.Read)
-}
-
 var errUnchecked = fault.Newf(fault.Unavailable, "the primary datacenter cannot be reached to check the ACL token: %w", view.ErrNoRights)
 
 // Unchecked returns an error if the rules come from the ACL down policy rather than from a verified token, and hide some names. The
 // error keeps the caller from reporting the hidden names as nonexistent.
 func Unchecked(a *acl.Authorizer, rules string) error {
-	if acl.Assumed(rules) && !readsAll(a) {
+	if acl.Assumed(rules) && !a.ReadsCatalog() {
 		return errUnchecked
 	}
 	return nil
@@ -117,7 +113,7 @@ func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber s
 // readsAllIn reports whether a secret may read all services and nodes of a remote datacenter.
 func (r *Authorizer) readsAllIn(ctx context.Context, datacenter, secret string, defaultAllow bool) (bool, error) {
 	there, err := r.rightsIn(ctx, datacenter, secret)
-	return there != nil && readsAll(there.WithDefault(defaultAllow)), err
+	return there != nil && there.WithDefault(defaultAllow).ReadsCatalog(), err
 }
 
 // ReadableIn filters the instances of a remote datacenter down to those that the token may read. It assumes that the remote default
@@ -153,7 +149,7 @@ func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*
 		there = &Identity{Auth: auth}
 		r.remote.put(version{}, rules, there)
 	}
-	if b.Token.Local && !readsAll(there.Auth) {
+	if b.Token.Local && !there.Auth.ReadsCatalog() {
 		return nil, nil
 	}
 	return there.Auth, nil
