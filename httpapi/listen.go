@@ -14,6 +14,9 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
+// steeredKey is the Listener.Port of the steered port.
+const steeredKey = "http_steered"
+
 // Port lists the addresses of one of the agent's HTTP ports.
 type Port struct {
 	Addrs   []string // "host:port"
@@ -41,7 +44,7 @@ func (s *Server) Open(ctx context.Context) error {
 	}{
 		{"http", Port{Addrs: cfg.Addrs, Sockets: cfg.Sockets}, ordinary},
 		{"https", Port{Addrs: cfg.SecureAddrs, Secure: true}, ordinary},
-		{"http_steered", cfg.Steered, func() http.Handler { return s.handlerOf(s.steeredRoutes(routes)) }},
+		{steeredKey, cfg.Steered, func() http.Handler { return s.handlerOf(s.steeredRoutes(routes)) }},
 	} {
 		if len(p.port.Addrs)+len(p.port.Sockets) == 0 {
 			continue
@@ -106,10 +109,12 @@ func (s *Server) listenTCP(ctx context.Context, addr string) (net.Listener, erro
 // Listeners returns the open addresses with their ports.
 func (s *Server) Listeners() []Listener { return slices.Clone(s.listeners) }
 
-// Addrs returns the addresses that the server listens on.
+// Addrs returns the addresses for commands. It omits the steered port, whose replies lack failing and drained instances.
 func (s *Server) Addrs() (addrs []net.Addr) {
 	for _, l := range s.listeners {
-		addrs = append(addrs, l.Addr())
+		if l.Port != steeredKey {
+			addrs = append(addrs, l.Addr())
+		}
 	}
 	return addrs
 }
