@@ -540,5 +540,5 @@ func (e *MissingError) Unwrap() error { return ErrNotReady }
 
 // errUnknown returns a MissingError. The caller holds m.mu.
 func (m *Mirror) errUnknown(s Subject, why string) error {
-	return &MissingError{s, m.cfg.Datacenter, why, m.index.hashes.has(s.hash()) || m.full.names[s] != nil}
+	return m.noteAbsence(s, &MissingError{s, m.cfg.Datacenter, why, m.index.hashes.has(s.hash()) || m.full.names[s] != nil})
 }

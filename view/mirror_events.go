@@ -29,10 +29,12 @@ const maxNames = 1 << 20
 // lacks reports whether a name is known not to exist. This requires an index that is fresh and
 // no older than the name's entry e, if any.
 func (x *nameIndex) lacks(hash uint64, e *entry) bool {
-	if x.absent == nil || x.entry.mirror.stateAt(x.absent, time.Now()).Stale {
-		return false
-	}
-	if x.hashes.has(hash) {
+	return x.lacked(hash, e) && !x.entry.mirror.stateAt(x.absent, time.Now()).Stale
+}
+
+// lacked is like lacks, but accepts a stale index.
+func (x *nameIndex) lacked(hash uint64, e *entry) bool {
+	if x.absent == nil || x.hashes.has(hash) {
 		return false
 	}
 	upTo := x.absent.resume()

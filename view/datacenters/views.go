@@ -443,6 +443,10 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 		err = fault.Newf(fault.Unavailable,
 			"datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there: "+
 				"check \"consul members -wan\"", dc)
+		err = &view.WasAbsentError{Err: err, Age: st.Age}
+	}
+	if absent, ok := errors.AsType[*view.WasAbsentError](err); ok && w.checkAge(view.State{Stale: true, Age: absent.Age}) != nil {
+		err = absent.Err
 	}
 	if err != nil {
 		return nil, st, err
