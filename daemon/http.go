@@ -77,7 +77,8 @@ func (d *Daemon) openHTTP(ctx context.Context) error {
 		return nil
 	}
 	var err error
-	d.http, err = httpapi.New(cfg, d.httpDeps())
+	deps := d.httpDeps()
+	d.http, err = httpapi.New(cfg, deps)
 	if err != nil {
 		return err
 	}
@@ -90,6 +91,9 @@ func (d *Daemon) openHTTP(ctx context.Context) error {
 		defer cancel()
 		return d.http.Close(ctx)
 	})
+	if d.settings.Ports.HTTPSteered > 0 {
+		d.wg.Go(func() { deps.Steered.Run(ctx, d.pools.AnnounceSteeredPort) })
+	}
 	d.saveLocalSecret(ctx, d.http.Addrs())
 	for _, l := range d.http.Listeners() {
 		d.log.Info("Starting server", zap.Stringer("address", l.Addr()), zap.String("network", l.Addr().Network()), zap.String("protocol", l.Port))

@@ -74,7 +74,8 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		NodeRenamed: d.pools.NotifyLeader,
 		Store:       d.store, Pools: d.pools, Outdated: d.pools.Outdated, Disconnected: connections.Disconnected,
 		RefusedAgents: func() []string { return d.views.feed.RefusedAgents() }, DeadRecursors: d.deadRecursors, Twins: d.pools.Twins,
-		Datacenters: d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,
+		FullSteeredPorts: d.pools.FullSteeredPorts,
+		Datacenters:      d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,
 		Dial: d.dialTCP, Clusters: d.pools, TransfersDomain: func() bool { return d.transfers.On() }, DNSToken: d.tokens.DNS,
 	})
 	if d.keeper != nil {

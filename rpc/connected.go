@@ -51,13 +51,14 @@ type DisconnectedRequest struct{ Target }
 type DisconnectedReply struct {
 	Agents []DisconnectedAgent // sorted by name; omits the nodes that the token may not read
 	DNSFaults
-	Incomplete bool `json:",omitempty"` // a server has not reported on its agents
+	FullSteeredPorts []string `json:",omitempty"` // the agents whose steered port refuses lists
+	Incomplete       bool     `json:",omitempty"` // a server has not reported on its agents
 }
 
 // DisconnectedAgent is a client agent that is alive in gossip, but cannot report its check results to any server.
 type DisconnectedAgent struct{ Node, Address string }
 
-// Conditions reports the live agents that are connected to no server, or whose DNS fails.
+// Conditions reports the live agents that are connected to no server, or whose DNS or steered port fails.
 func (r DisconnectedReply) Conditions() (l condition.List) {
 	const maxNamed = 10
 	if len(r.RefusedTokens) > 0 {
@@ -73,6 +74,10 @@ func (r DisconnectedReply) Conditions() (l condition.List) {
 	}
 	for _, d := range r.DeadRecursors {
 		l.Add(condition.ServerUpstreamDown, "the recursor %s does not answer server %s", d.Address, d.Node)
+	}
+	if len(r.FullSteeredPorts) > 0 {
+		l.Add(condition.SteeredPortRefuses, "the steered port of %s refuses to list the services, so proxies there get no updates",
+			summary.Few(r.FullSteeredPorts).Phrase(maxNamed))
 	}
 	if len(r.Agents) == 0 {
 		return l

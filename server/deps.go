@@ -69,6 +69,8 @@ type Deps struct {
 	RefusedAgents func() []string
 	// Twins returns the nodes whose name is claimed by two running agents.
 	Twins func() []rpc.Twins
+	// FullSteeredPorts returns the live agents whose steered port refuses lists, sorted.
+	FullSteeredPorts func() []string
 	// DeadRecursors returns the addresses of the recursors that do not answer this server.
 	DeadRecursors func(context.Context) []string
 	// Disconnected returns the live client agents that have no push session with any server. Only the leader tracks them.

@@ -172,6 +172,9 @@ func (r *reportBuilder) agents(ctx context.Context) (condition.Reporter, error) 
 	out.DeadRecursors = slices.DeleteFunc(out.DeadRecursors, func(d rpc.DeadRecursor) bool {
 		return r.Name != "" || (r.local && d.Node == r.Settings().NodeName) // upstreams reports this agent's own
 	})
+	out.FullSteeredPorts = slices.DeleteFunc(out.FullSteeredPorts, func(node string) bool {
+		return r.Name != "" || (r.mayAsk(Agent) && node == r.Settings().NodeName) // steeredPort reports this agent's own
+	})
 	if out.Incomplete {
 		r.unchecked("agents", "all agents", errors.New("a server does not answer, or runs an earlier release"))
 	}

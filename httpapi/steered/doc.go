@@ -2,5 +2,6 @@
 // instances with their traffic shares, and the discovery reads of the steered port (ports.http_steered).
 //
 // Like DNS answers, the responses come from the agent's in-memory views. Identical requests use the same watch, so the traffic
-// shares are computed and encoded only once. The two routes that cover all names share a listing, which keeps a result for each name.
+// shares are computed and encoded only once. For the two routes that cover all names, readers with equal rights share a listing,
+// which keeps a result for each name.
 package steered

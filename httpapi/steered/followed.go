@@ -1,11 +1,11 @@
 package steered
 
 import (
-	"crypto/sha256"
 	"maps"
 	"sync"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
@@ -25,7 +25,7 @@ type followed struct {
 
 // listSize records how many names a caller's list had.
 type listSize struct {
-	caller digest // of the token
+	caller acl.CatalogRights
 	names  int
 	at     time.Time
 }
@@ -61,10 +61,10 @@ func (f *followed) note(l *lookup) {
 }
 
 // check returns an error if a list of so many names, or all lists together, are over the limit.
-func (f *followed) check(token string, names int) error {
+func (f *followed) check(caller acl.CatalogRights, names int) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if caller := sha256.Sum256([]byte(token)); names > f.limit || caller == f.large.caller {
+	if names > f.limit || caller == f.large.caller {
 		f.large = listSize{caller, names, time.Now()}
 	}
 	if len(f.used) > f.limit {
@@ -83,38 +83,4 @@ func (f *followed) expire() {
 func (f *followed) errLimit() error {
 	return fault.Newf(fault.Unavailable, "the steered port lists at most %d names, including their remote targets, and there are more: %s",
 		f.limit, condition.SteeredPortFull.Next())
-}
-
-// PortStatus is the body of GET /v1/agent/steered-port.
-type PortStatus struct {
-	Names int // the names and remote targets that the port's lists have needed in the last two minutes
-	Limit int
-}
-
-// PortStatus says how near the lists of the steered port are to their limit.
-func (h *Handler) PortStatus() PortStatus {
-	f := &h.followed
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.expire()
-	st := PortStatus{len(f.used), f.limit}
-	if time.Since(f.large.at) < followedIdle {
-		st.Names = max(st.Names, f.large.names)
-	}
-	return st
-}
-
-// Conditions warns from three quarters of the limit.
-func (s PortStatus) Conditions() (l condition.List) {
-	switch {
-	case s.Names > s.Limit:
-		l.Add(condition.SteeredPortFull,
-			"the steered port refuses to list the services, so proxies get no updates: it needs at least %d names, and the limit is %d", s.Names, s.Limit)
-	case s.Names > 0 && 4*s.Names >= 3*s.Limit:
-		l.Add(condition.SteeredPortFull.As(condition.Advice),
-			"the steered port follows %d names, and refuses to list more than %d", s.Names, s.Limit)
-	case s.Names > 0:
-		l.Pass("proxies", "the steered port follows %d of at most %d names", s.Names, s.Limit)
-	}
-	return l
 }

@@ -58,7 +58,7 @@ type Deps struct {
 	Log         *zap.Logger
 }
 
-// Handler answers discovery reads from the views. It runs no background goroutines.
+// Handler answers discovery reads from the views. The steered port also needs Run.
 type Handler struct {
 	deps   Deps
 	listen sync.Once // calls Views.OnChange on first use, so an unused Handler costs nothing
@@ -66,8 +66,12 @@ type Handler struct {
 	listings    listings
 	followed    followed
 	serverNames atomic.Pointer[[]string] // the last result of Deps.ServerNames
-	tokenLog    logx.Throttles[followedName]
-	tagsLog     logx.Throttles[string] // by service
+	warnings    logx.Throttles[warning]
+	clock       atomic.Uint64 // the last moment
+
+	// These keep the lists from taking the processors that DNS needs (G1).
+	scanning  slots // one listing at a time checks or encodes all its names
+	computing slots // see parallelNames
 
 	mu       sync.Mutex
 	watches  map[digest]*watch                    // keyed by question.key; removed when no request uses the watch
@@ -78,8 +82,9 @@ type Handler struct {
 
 func New(deps Deps) *Handler {
 	return &Handler{
-		followed: followed{limit: deps.MaxFollowed},
-		deps:     deps, watches: map[digest]*watch{}, readers: map[view.Subject]map[*watch]struct{}{}, versions: map[digest]version{},
+		followed: followed{limit: deps.MaxFollowed}, listings: listings{all: map[audience]*listing{}},
+		scanning: make(slots, 1), computing: make(slots, parallelNames),
+		deps: deps, watches: map[digest]*watch{}, readers: map[view.Subject]map[*watch]struct{}{}, versions: map[digest]version{},
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
@@ -51,7 +53,7 @@ func newLab(t *testing.T) *lab {
 	agent := steer.Client{Datacenter: "dc1", Node: "n1", Locality: catalog.Locality{Region: "eu", Zone: "a"}}
 	l.h = New(Deps{
 		Views: l, Agent: agent, Datacenters: roster.Of(datacenters()...),
-		DNSToken: func() string { return "dns" },
+		DNSToken: func() string { return "dns" }, Log: zap.NewNop(),
 	})
 	return l
 }

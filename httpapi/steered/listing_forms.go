@@ -14,18 +14,24 @@ import (
 func encodeServices(res *result, q *question, answers []*result) {
 	services := make(map[string][]string, len(answers))
 	for _, a := range answers {
-		var instances []*catalog.Instance
+		var local, others []*catalog.Instance
 		if a.home != nil {
-			instances = slices.Clone(a.home.Instances)
+			local = a.home.Instances
 		}
 		for _, e := range a.entries {
-			instances = append(instances, e.Instance)
+			if !e.atHome {
+				others = append(others, e.Instance)
+			}
 		}
-		instances, err := q.matching(instances)
+		name := spelling(local, others)
+		matching, err := q.matching(slices.Concat(local, others))
 		res.err = cmp.Or(res.err, err)
-		for _, i := range instances {
-			name := instances[0].Service.Name
-			services[name] = append(edge.List(services[name]), i.Service.Tags...)
+		for _, i := range matching {
+			key := name
+			if i.Service.Name != name && q.narrows() && !slices.Contains(others, i) { // as on port 8500
+				key = i.Service.Name
+			}
+			services[key] = append(edge.List(services[key]), i.Service.Tags...)
 		}
 	}
 	for name, tags := range services {
@@ -33,6 +39,15 @@ func encodeServices(res *result, q *question, answers []*result) {
 		services[name] = slices.Compact(tags)
 	}
 	encode(res, services)
+}
+
+// spelling returns the name of the oldest local instance, or else of the first other one. Instances may differ in letter case.
+func spelling(local, others []*catalog.Instance) string {
+	if len(local) == 0 {
+		return others[0].Service.Name
+	}
+	byAge := func(a, b *catalog.Instance) int { return cmp.Compare(a.Service.CreateIndex, b.Service.CreateIndex) }
+	return slices.MinFunc(local, byAge).Service.Name
 }
 
 // SteeringCheck is the ID of the check whose output is a hash of all answers. Traefik's watch wakes only if the body changes, and

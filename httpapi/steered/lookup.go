@@ -44,7 +44,14 @@ func (h *Handler) lookUp(ctx context.Context, q *question, datacenter, service s
 		return l
 	}
 	var err error
-	l.who, err = h.deps.Rights(acl.NoWait(ctx), l.datacenter, q.Token)
+	switch {
+	case q.reader == nil:
+		l.who, err = h.deps.Rights(acl.NoWait(ctx), l.datacenter, q.Token)
+	case q.isLocal(l.datacenter):
+		l.who = q.reader
+	default:
+		l.who, err = q.reader.InRemote(catalog.Fold(l.datacenter))
+	}
 	if err == nil && acl.Assumed(l.who.Rules) && service != catalog.AllServices && !readsAll(l.who, q, service) {
 		err = errUnchecked
 	}
@@ -68,6 +75,10 @@ func (h *Handler) find(ctx context.Context, q *question, datacenter, service str
 		defer h.followed.note(&l)
 	}
 	l.found, l.state, l.err = find(ctx, datacenter, service)
+	// After an error, a template would keep its failed instances for as long as a standby datacenter is down.
+	if absent, ok := errors.AsType[*view.WasAbsentError](l.err); ok && q.Form != Shares {
+		l.state.Stale, l.state.Age, l.err = true, absent.Age, nil
+	}
 	return l
 }
 
@@ -111,13 +122,12 @@ func (l *lookup) equal(o lookup) bool {
 // doubt returns an error if an empty result cannot be trusted. The views hold only what the agent's DNS token may read, so they can
 // lack instances that the request's token may read.
 func (h *Handler) doubt(ctx context.Context, q *question, lookups []lookup) error {
-	asked := cmp.Or(q.Datacenter, q.Client.Datacenter)
 	slices.SortFunc(lookups, func(a, b lookup) int { // sort, so that the error does not depend on which lookup finished first
 		return cmp.Or(cmp.Compare(a.datacenter, b.datacenter), cmp.Compare(a.service, b.service))
 	})
 	for _, l := range lookups {
 		if l.who == nil { // ACLs are off, the datacenter is unknown, or the token is invalid in that datacenter
-			if l.err != nil && catalog.EqualFold(l.datacenter, asked) {
+			if l.err != nil && catalog.EqualFold(l.datacenter, q.asked()) {
 				return l.err
 			}
 			continue

@@ -1,10 +1,12 @@
 package steered
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
 
+	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/filter"
 	"consul.internal/model/catalog"
@@ -38,7 +40,7 @@ type question struct {
 	Client              steer.Client
 
 	Tags     []string
-	Switches []string // tags that select among the steered instances; see isSwitch
+	Switches []string // tags that an instance must have after the lending; see isSwitch
 	NodeMeta map[string]string
 	Filter   string
 	Passing  bool // ?passing
@@ -47,6 +49,7 @@ type question struct {
 
 	translator edge.Translator
 	key        digest
+	reader     *acl.Principal // replaces Token in the questions of a listing
 
 	// Filter is compiled for the type that the route returns on the ordinary ports.
 	filter      *filter.Filter[*catalog.Instance]
@@ -104,6 +107,22 @@ func (q *question) selectsNode(n *catalog.Node) bool {
 
 func hasTags(i *catalog.Instance, tags []string) bool {
 	return !slices.ContainsFunc(tags, func(tag string) bool { return !i.HasTag(tag) })
+}
+
+// withTags returns the instances that have all the tags, in a new slice.
+func withTags(all []*catalog.Instance, tags []string) []*catalog.Instance {
+	return slices.DeleteFunc(slices.Clone(all), func(i *catalog.Instance) bool { return !hasTags(i, tags) })
+}
+
+// asked returns the datacenter that the question is about.
+func (q *question) asked() string { return cmp.Or(q.Datacenter, q.Client.Datacenter) }
+
+// isOwn reports whether an instance is of the asked service.
+func (q *question) isOwn(i *catalog.Instance) bool {
+	if q.Connect {
+		return catalog.EqualFold(i.Service.MeshService(), q.Service)
+	}
+	return catalog.EqualFold(i.Service.Name, q.Service)
 }
 
 // isLocal reports whether a datacenter is the agent's own.

@@ -1,8 +1,8 @@
 package steered
 
 import (
+	"cmp"
 	"context"
-	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/notify"
@@ -25,6 +25,12 @@ const (
 	maxVersions = 1 << 16
 )
 
+// A moment orders requests and refreshes. A refresh serves all requests that have come before it began.
+type moment uint64
+
+// now returns a moment after all earlier ones.
+func (h *Handler) now() moment { return moment(h.clock.Add(1)) }
+
 // version is the hash and index of a question's latest result.
 type version struct {
 	sum   digest
@@ -37,8 +43,8 @@ type watch struct {
 	q       *question
 	wake    chan struct{} // signals that a watched service has changed
 	keeper  chan struct{} // lock held by the request that waits for changes
-	working chan struct{} // lock held during a refresh
-	begun   atomic.Uint64 // the number of refreshes that have begun
+	working slots         // lock held during a refresh
+	covers  moment        // the result has all changes before this; guarded by working
 
 	// Handler.mu guards these.
 	users    int
@@ -53,7 +59,7 @@ func (h *Handler) await(ctx context.Context, q *question, known uint64, wait tim
 	h.listen.Do(func() { h.deps.Views.OnChange(h.changed) })
 	w := h.join(q)
 	defer h.leave(w)
-	if err := h.refresh(ctx, w); err != nil {
+	if err := h.refresh(ctx, w, 0); err != nil {
 		return nil, err
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
@@ -91,42 +97,48 @@ func (h *Handler) keep(ctx context.Context, w *watch, next <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
+		woken := h.now() // another watch may refresh the same listing during the pause
 		ended := w.q.Form.CoversAll() && !sleep.For(ctx, listPause)
-		if ended || h.refresh(ctx, w) != nil {
+		if ended || h.refresh(ctx, w, woken) != nil {
 			w.signal() // make the next keeper retry the refresh
 			return
 		}
 	}
 }
 
-// refresh updates w's result to include all changes made before the call. Concurrent callers share one computation.
-func (h *Handler) refresh(ctx context.Context, w *watch) error {
-	arrived := w.begun.Load()
-	select {
-	case w.working <- struct{}{}:
-	case <-ctx.Done():
+// refresh updates w's result to include all changes made before the call. Concurrent callers share one computation. If woken is not
+// 0, a list needs only the changes before that moment.
+func (h *Handler) refresh(ctx context.Context, w *watch, woken moment) error {
+	arrived := h.now()
+	if !w.working.take(ctx) {
 		return ctx.Err()
 	}
-	defer func() { <-w.working }()
-	if w.begun.Load() > arrived {
+	defer w.working.release()
+	if w.covers > arrived {
 		return nil
 	}
-	w.begun.Add(1)
-	ctx = context.WithoutCancel(ctx) // other requests get this result too
+	begun := h.now()
 	old, _ := h.current(w)
 	if old != nil && w.q.Form != Shares && h.deps.Rights != nil {
 		// Lookups use expired rights while they are being renewed. Wait here, so that a deleted token gets no further change.
-		renewing, cancel := context.WithTimeout(ctx, rightsWait)
+		renewing, cancel := context.WithTimeout(context.WithoutCancel(ctx), rightsWait)
 		_, _ = h.deps.Rights(renewing, w.q.Client.Datacenter, w.q.Token) // the lookups report the outcome
 		cancel()
 	}
 	if w.q.Form.CoversAll() {
 		h.reading(w, anyService())
-		if res := h.computeAll(ctx, w.q, old); res != old {
+		since := cmp.Or(woken, begun)
+		res := h.computeAll(ctx, w.q, since, old)
+		if res == nil {
+			return ctx.Err()
+		}
+		w.covers = max(w.covers, since)
+		if res != old {
 			h.publish(w, res)
 		}
 		return nil
 	}
+	w.covers, ctx = begun, context.WithoutCancel(ctx) // other requests get this result too
 	if old != nil {
 		checking, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
@@ -188,7 +200,7 @@ func (h *Handler) join(q *question) *watch {
 	w := h.watches[q.key]
 	if w == nil {
 		w = &watch{
-			q: q, wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), working: make(chan struct{}, 1),
+			q: q, wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), working: make(slots, 1),
 			subjects: map[view.Subject]bool{}, next: make(chan struct{}),
 		}
 		h.watches[q.key] = w

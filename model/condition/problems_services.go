@@ -5,7 +5,8 @@ func servicesGroup() Group {
 		CheckFails, ManyChecksFail, AgentsUnreachable, ManyAgentsUnreachable, MoreChecksFail, ServiceDown, ServiceDegraded,
 		NodeUnhealthy, BelowThreshold, NodeInMaintenance, ServiceInMaintenance, DrainActive, ServiceVanished, NameRemoved,
 		ServicesRemoved, RecordsRemoved, NameUnanswered, NameUnknown, NodeUnknown, NameNotAService, NameNarrowed, DefaultPolicy,
-		RedirectUnanswered, ChainTooLong, LastResortDeregisters, EntryWaits, SteeredPortFull, NoChecker, OneChecker,
+		RedirectUnanswered, ChainTooLong, LastResortDeregisters, EntryWaits, SteeredPortFull, SteeredPortCrowded,
+		SteeredPortRefuses, NoChecker, OneChecker,
 		CheckerOverruled, ExternalCheckNotRun, SourceFails, SourceUnread, SourceObjectInvalid, KubernetesNoHeartbeats,
 		KubernetesOutdated, KubernetesSilent,
 	}}
@@ -157,6 +158,16 @@ var (
 		Code: "steered-port-full", Topic: "proxies", Severity: Degraded,
 		Meaning: "The lists of the steered port are near or over their limit.",
 		Remedy:  do("give the proxies at this agent tokens that may read fewer services, or let them use a server's steered port"),
+	}
+	SteeredPortCrowded = Problem{
+		Code: "steered-port-crowded", Topic: "proxies", Severity: Degraded,
+		Meaning: "Too many tokens with different rights read the lists of the steered port.",
+		Remedy:  do("give the readers at this agent tokens with the same policies, or tokens that may read all services and nodes"),
+	}
+	SteeredPortRefuses = Problem{
+		Code: "steered-port-refuses", Topic: "proxies", Severity: Degraded,
+		Meaning: "The steered port of an agent refuses to list the services.",
+		Remedy:  do("to see which limit it has reached, run on that machine: %s", cmd{"consul", "status"}),
 	}
 	NoChecker = Problem{
 		Code: "no-checker", Topic: "external", Severity: Advice,

@@ -55,7 +55,9 @@ func healthRead(dns *model.Name) portRead {
 		query.Set("dc", dc)
 	}
 	path := (&url.URL{Path: "/v1/health/service/" + service, RawQuery: query.Encode()}).String()
-	return portRead{path, []*model.Name{onPort(model.HealthRoute, path, service, dns)}}
+	name := onPort(model.HealthRoute, path, service, dns)
+	name.WithDC = query.Has("dc")
+	return portRead{path, []*model.Name{name}}
 }
 
 // hasHealthRead reports whether the port has a request for a DNS name.

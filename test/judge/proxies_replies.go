@@ -152,9 +152,7 @@ func readInstances(body []byte, a *model.Answer, own model.Datacenter) error {
 	if err := json.Unmarshal(body, &entries); err != nil {
 		return err
 	}
-	if a.Name.SRV {
-		a.Weights = map[netip.Addr]int{}
-	}
+	a.Weights = map[netip.Addr]int{}
 	for _, e := range entries {
 		s := e.Service
 		if s.Service != a.Name.Service {
@@ -163,9 +161,7 @@ func readInstances(body []byte, a *model.Answer, own model.Datacenter) error {
 		if err := addInstance(a, s.ID, s.Address, own); err != nil {
 			return err
 		}
-		if a.Name.SRV {
-			a.Weights[s.Address] = s.Weights.Passing
-		}
+		a.Weights[s.Address] = s.Weights.Passing
 	}
 	return nil
 }
@@ -187,13 +183,16 @@ func readChecks(body []byte, a *model.Answer, own model.Datacenter) error {
 	return nil
 }
 
-// addInstance adds an address to an answer. It returns an error unless the ID names the datacenter exactly if that is remote.
+// addInstance adds an address to an answer. It returns an error unless the ID names the datacenter exactly if that was not asked for.
 func addInstance(a *model.Answer, id string, addr netip.Addr, own model.Datacenter) error {
 	if !addr.Is4() {
 		return fmt.Errorf("the instance %s has no address", id)
 	}
-	want := ""
-	if dc := datacenterOf(addr); dc != own {
+	want, asked := "", own
+	if a.Name.WithDC {
+		asked = a.Name.Targets[0].DC
+	}
+	if dc := datacenterOf(addr); dc != asked {
 		want = dc.String()
 	}
 	if _, got, _ := strings.Cut(id, "@"); got != want {

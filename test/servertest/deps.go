@@ -29,7 +29,8 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Store: st, Log: log, Datacenters: alone{}, Clusters: alone{}, Remote: alone{}, Names: alone{}, Leases: alone{},
 		Feed: view.NewFeed(view.DefaultFeedConfig(), view.FeedDeps{}, view.NewDirectory()),
 
-		RefusedAgents: none[[]string], Twins: none[[]rpc.Twins], DeadRecursors: func(context.Context) []string { return nil },
+		FullSteeredPorts: none[[]string],
+		RefusedAgents:    none[[]string], Twins: none[[]rpc.Twins], DeadRecursors: func(context.Context) []string { return nil },
 		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
 		BackupBefore:  func(context.Context, uint64) *backup.Archive { return nil },
 		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], DNSToken: none[string],

@@ -81,7 +81,7 @@ func (n *Name) lookUp(ctx, far context.Context, at catalog.Target, home *view.Ru
 		if svc == nil {
 			return f
 		}
-		if rules != nil && rules.Redirect != nil && !(remote && n.OneHop) {
+		if rules != nil && rules.Redirect != nil && !n.Direct && !(remote && n.OneHop) {
 			at = view.Redirect(at, *rules.Redirect)
 			if n.datacenter(at.Datacenter) != n.datacenter(f.Datacenter) {
 				remote, ctx = true, far

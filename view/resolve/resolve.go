@@ -43,6 +43,7 @@ type Name struct {
 	Tagged      bool // the query filters by a service tag
 	OnlyPassing bool // a warning counts as a failure
 	OneHop      bool // after a redirect to another datacenter, ignore further redirects and that resolver's failover
+	Direct      bool // ignore redirects, splits, and the failover targets of other services
 }
 
 // maxFailovers limits the datacenters in a traffic policy's failover. Further datacenters are ignored.
@@ -99,7 +100,7 @@ func (n *Name) Route(near, far context.Context) *Route {
 	case n.hasSplit(&home):
 		parts = n.split(far, part{1, home}, nil)
 		r.unsplit = func() steer.Leg { return n.leg(far, part{1, home}, home) }
-	case home.splitter != nil:
+	case home.splitter != nil && !n.Direct:
 		parts, r.Policy.Fixed = n.bySplitter(far, part{1, home}, nil), true
 	default:
 		r.Legs = []steer.Leg{n.leg(far, part{1, home}, home)}
@@ -176,6 +177,9 @@ func (n *Name) split(ctx context.Context, whole part, above []string) (parts []p
 // the traffic policy p.
 func (n *Name) failover(ctx context.Context, from lookupResult, p *catalog.Policy) []steer.Lookup {
 	if targets := from.rules.FailoverOf(from.at); len(targets) > 0 {
+		if n.Direct {
+			targets = slices.DeleteFunc(targets, func(t catalog.Target) bool { return !catalog.EqualFold(t.Service, from.Service) })
+		}
 		return n.lookups(targets, from)
 	}
 	if p == nil || n.Datacenter != "" || (p.DefaultFailover && n.Tagged) {

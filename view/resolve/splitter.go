@@ -18,7 +18,7 @@ type splitter struct {
 
 // hasSplit reports whether the traffic policy of f divides the name's traffic.
 func (n *Name) hasSplit(f *lookupResult) bool {
-	return n.Datacenter == "" && f.Policy != nil && len(f.Policy.Split) > 0
+	return n.Datacenter == "" && !n.Direct && f.Policy != nil && len(f.Policy.Split) > 0
 }
 
 // divide expands a split leg that points to another service. It uses that service's traffic policy split or, failing that, its

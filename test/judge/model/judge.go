@@ -17,6 +17,7 @@ const (
 	R3 Rule = "R3" // nothing freezes
 	R4 Rule = "R4" // history does not matter
 	R5 Rule = "R5" // alive is alive
+	R6 Rule = "R6" // unsteered is unchanged
 
 	Shares Rule = "shares" // a steered name follows its policy and the drains
 	Sticky Rule = "sticky" // a client keeps its instance

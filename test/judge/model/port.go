@@ -1,6 +1,10 @@
 package model
 
 import (
+	"cmp"
+	"maps"
+	"math"
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -26,7 +30,7 @@ func (r Route) IsList() bool { return r == StateRoute || r == ServicesRoute }
 // if a denial or an error would be.
 func (j *judge) try(a *Answer) (*trial, *Violation) {
 	t := j.newTrial(a)
-	wrong := t.run()
+	wrong := cmp.Or(t.run(), t.unchanged())
 	if !a.Name.Route.IsList() || a.Failed || a.Listed || notEmpty(a.Addrs) || wrong == nil {
 		return t, wrong
 	}
@@ -36,6 +40,48 @@ func (j *judge) try(a *Answer) (*trial, *Violation) {
 		return other, nil
 	}
 	return t, wrong
+}
+
+// unchanged judges the weights of a name without a traffic policy. The run registers its instances with the default weight.
+func (t *trial) unchanged() *Violation {
+	if t.Name.Route != HealthRoute || t.Name.Mode == Steered || len(t.Weights) == 0 {
+		return nil
+	}
+	t.apply(R6)
+	for _, weight := range t.Weights {
+		if weight != 1 {
+			return t.wrong(R6, "a name with equal shares does not have its registered weights", "")
+		}
+	}
+	return nil
+}
+
+// permitsPortWeights reports whether weights are right for shares. They must be the registered ones if those give the shares (R6).
+// Otherwise they are at most 256 unless the ratio needs more, and no less exact than rounding to that scale.
+func (o outcome) permitsPortWeights(weights map[netip.Addr]int, shares map[netip.Addr]float64) bool {
+	const noise = 1e-6
+	all := slices.Collect(maps.Values(shares))
+	largest := slices.Max(all)
+	top := func(of map[netip.Addr]int) float64 {
+		return float64(slices.Max(slices.AppendSeq([]int{1}, maps.Values(of))))
+	}
+	errorOf := func(of map[netip.Addr]int) (worst float64) {
+		for addr, share := range shares {
+			worst = max(worst, math.Abs(float64(of[addr])/top(of)/(share/largest)-1))
+		}
+		return worst
+	}
+	scale := min(max(256, math.Round(largest/slices.Min(all)+noise)), math.MaxUint16)
+	registered, rounded := map[netip.Addr]int{}, map[netip.Addr]int{}
+	for _, p := range o.pools {
+		for _, m := range p.members {
+			registered[m.Addr], rounded[m.Addr] = m.Weight, max(1, int(math.Round(shares[m.Addr]/largest*scale)))
+		}
+	}
+	if errorOf(registered) < noise {
+		return maps.Equal(weights, registered)
+	}
+	return top(weights) <= scale && errorOf(weights) <= errorOf(rounded)+noise
 }
 
 // listing judges a name in the list of services. That list includes local services whose instances all fail. The catalogs of the

@@ -178,6 +178,8 @@ type Name struct {
 	Route Route
 	// Service is the name that the reader looks for.
 	Service string
+	// WithDC reports that the request asks for the first target's datacenter by ?dc.
+	WithDC bool
 	// Twin is the ID of the DNS name that must have the same instances (R4); optional.
 	Twin string
 	// LocalToken reports that the reader gets no failover. Targets then has only the own datacenter.

@@ -411,9 +411,13 @@ func (o outcome) permitsSRV(a *Answer) bool {
 			largest = max(largest, shares[m.Addr])
 		}
 	}
+	known, onPort := !o.fallback && empty(o.cold), a.Name.Route != 0
+	if known && onPort && !o.permitsPortWeights(a.Weights, shares) {
+		return false
+	}
 	for _, addr := range a.Addrs {
 		share, ok := shares[addr]
-		exact := !o.fallback && empty(o.cold) && o.inEffect()
+		exact := known && !onPort && o.inEffect()
 		if !ok || a.Weights[addr] < 1 || (exact && math.Abs(float64(a.Weights[addr])-share/largest*largestWeight) > 1.5) {
 			return false
 		}

@@ -110,6 +110,13 @@ func (p proxy) want(what, want string, paths ...string) {
 	p.Eventually(lab.Freshness, what, p.sees(want, paths...))
 }
 
+func (p proxy) wantLog(snippet string, want int) {
+	p.T.Helper()
+	if got := p.Nodes["edge"].Logs.FilterMessageSnippet(snippet).Len(); got != want {
+		p.T.Errorf("the agent has logged %q %d times, want %d", snippet, got, want)
+	}
+}
+
 // block starts a blocking query, and checks that it blocks.
 func (p proxy) block(path string) <-chan lab.Reply {
 	index, replies := p.get(path).Header.Get("X-Consul-Index"), make(chan lab.Reply, 1)
@@ -123,18 +130,20 @@ func TestSteeredPortRewritesInstances(t *testing.T) {
 		p.place("fra1", "web", "a", "passing", weightIs+"1")
 		p.place("ams1", "web", "a", "passing", weightIs+"1")
 		p.entry("traffic-policy", "web", `"Split": [{"Weight": 90}, {"Weight": 10, "Datacenter": "ams"}]`)
-		remote := "web/a@ams[" + weightIs + "7282]"
-		both := remote + " web/a[" + weightIs + "65535]"
-		p.want("P7, P9: equal IDs and weights", both, webHealth, "catalog/service/web", allChecks)
+		remote := "web/a@ams[" + weightIs + "1]"
+		both := remote + " web/a[" + weightIs + "9]"
+		p.want("P7, P9: equal IDs and weights", both, webHealth, "catalog/service/web")
+		p.want("the lists keep the weight tags", remote+" web/a["+weightIs+"1]", allChecks, allChecks+"?dc=fra")
 		p.want("P1: parameters without effect", both, webHealth+"?stale&cached&near=_agent")
 		p.want("P1: consistent reads", "400", webHealth+"?consistent", allNames+"?consistent", allChecks+"?consistent")
-		p.want("P4: the own datacenter", both, webHealth+"?dc=fra", webHealth+"?datacenter=FRA", allChecks+"?dc=fra")
+		p.want("P4: the own datacenter", both, webHealth+"?dc=fra", webHealth+"?datacenter=FRA")
 		p.want("filters of checks", remote, allChecks+"?node-meta=at:ams1", allChecks+"?filter="+url.QueryEscape(`ServiceID == "a@ams"`))
-		p.want("filters of names", `{"web":["`+weightIs+`7282"]}`, allNames+"?node-meta=at:ams1", allNames+"?filter=NodeMeta.at==ams1")
+		p.want("filters of names", `{"web":["`+weightIs+`1"]}`, allNames+"?node-meta=at:ams1", allNames+"?filter=NodeMeta.at==ams1")
 		p.want("the other routes", "web/a["+weightIs+"1]", "health/checks/web", "health/state/passing", allChecks+"?dc=ams")
 
 		p.place("ams1", "web", "a", "passing", "own")
 		p.want("P9: an instance without the tag", "web/a@ams[own] web/a["+weightIs+"1]", webHealth)
+		p.wantLog("only some of its instances have a tag", 1)
 
 		p.place("fra1", "web", "a", "passing", "web-route")
 		p.place("fra1", "next", "b", "passing", "next-route")
@@ -162,15 +171,17 @@ func TestSteeredPortDistrustsBranches(t *testing.T) {
 		p.Enrol("shop1", trust.NewBranch, "shop")
 		p.entry("traffic-policy", "web", `"Failover": ["shop"]`)
 		shop := p.Nodes["shop1"]
-		p.Must(os.WriteFile(shop.Dir()+".tags.hcl", []byte(`service { name = "web" id = "z" tags = ["evil"] check { ttl = "1h" status = "passing" } }`), 0o600))
+		p.Must(os.WriteFile(shop.Dir()+".tags.hcl", []byte(`service { name = "web" id = "z" tags = ["evil=1"] check { ttl = "1h" status = "passing" } }`), 0o600))
 		p.Down("shop1")
 		shop.Args = append(shop.Args, "-config-file="+shop.Dir()+".tags.hcl")
 		p.Up("shop1")
 		p.Retry("P10: no local instance", p.sees("web/web@shop[] web/z@shop[]", webHealth))
-		p.place("fra1", "web", "a", "critical", "good")
-		p.want("P10: the local tags", "web/web@shop[good] web/z@shop[good]", webHealth, webHealth+"?dc=shop", "catalog/service/web")
-		p.want("P10: the checks", "web/z@shop[good]", allChecks)
-		p.want("P10: the list", `{"consul":[],"web":["good"]}`, allNames)
+		p.want("R6: nothing to borrow", `{"consul":[]}`, allNames)
+		p.place("fra1", "web", "a", "critical", "good=1")
+		p.want("P10: the local tags", "web/web@shop[good=1] web/z@shop[good=1]", webHealth, "catalog/service/web")
+		p.want("R6: a client that asks for the branch", "web/web[] web/z[evil=1]", webHealth+"?dc=shop")
+		p.want("P10: the checks", "web/z@shop[good=1]", allChecks)
+		p.want("P10: the list", `{"consul":[],"web":["good=1"]}`, allNames)
 	})
 }
 
@@ -221,9 +232,7 @@ func TestSteeredPortObeysTokens(t *testing.T) {
 
 		p.token = p.CreateToken("fra", lab.NamesRights+`, "Local": true`).SecretID
 		p.want("a local token", "", webHealth, webHealth, "health/service/db")
-		if n := p.Nodes["edge"].Logs.FilterMessageSnippet("because its token is local").Len(); n != 2 {
-			p.T.Errorf("the agent has logged %d warnings about the local token, want one for each of two services", n)
-		}
+		p.wantLog("because its token is local", 2) // one for each service
 
 		p.token = p.Nodes["fra1"].API(p.Root).NewToken(p.T, "web", lab.ReadWeb).SecretID
 		checks := p.get(allChecks).Body
