@@ -43,7 +43,7 @@ proxies)
 	conda TRAEFIK traefik traefik=3.7
 	conda NOMAD nomad nomad=1.11
 	conda PROMETHEUS prometheus prometheus=2.34
-	debian python3-consul
+	debian python3-consul haproxy
 	within=../nomad/run.sh
 	;;
 vault) conda VAULT vault vault=1.21.4 ;;

@@ -77,6 +77,10 @@ type traefik struct {
 
 // traefik starts a Traefik with further options of its provider. It watches if poll is zero.
 func (f *federation) traefik(name string, poll time.Duration, options ...string) traefik {
+	return f.traefikAt(port, readToken, name, poll, options...)
+}
+
+func (f *federation) traefikAt(port, token, name string, poll time.Duration, options ...string) traefik {
 	p := traefik{name: name, address: harness.Loopback(f) + ":8080", poll: poll}
 	args := []string{"--global.checknewversion=false", "--global.sendanonymoususage=false",
 		"--entrypoints.web.address=" + p.address, "--providers.providersthrottleduration=100ms"}
@@ -84,7 +88,7 @@ func (f *federation) traefik(name string, poll time.Duration, options ...string)
 	if poll > 0 {
 		mode = "refreshinterval=" + poll.String()
 	}
-	for _, option := range append(options, mode, "endpoint.address="+f.agent.Addr+":"+port, "endpoint.token="+readToken) {
+	for _, option := range append(options, mode, "endpoint.address="+f.agent.Addr+":"+port, "endpoint.token="+token) {
 		args = append(args, "--providers.consulcatalog."+option)
 	}
 	f.running = append(f.running, lab.Program{Path: os.Getenv("TRAEFIK")}.Serve(f.T, args...))
@@ -132,24 +136,37 @@ job %[1]q {
           max = "1s"
         }
         data = <<END
-{{ range services }}{{ if eq .Name "web" }}{{ range service .Name }}
-{{ .Address }}={{ .Weights.Passing }}
-{{ end }}{{ end }}{{ end }}
+%[2]s
 END
       }
     }
   }
 }`
 
-// nomad starts Nomad, and returns a function that runs a new job with a template.
-func (f *federation) nomad() func(name string) client {
+const weightsTemplate = `{{ range services }}{{ if eq .Name "web" }}{{ range service .Name }}
+{{ .Address }}={{ .Weights.Passing }}
+{{ end }}{{ end }}{{ end }}`
+
+// rendered reads the file of a weightsTemplate.
+func rendered(file string) client {
+	return client{name: "Nomad template", look: func() (shares, error) {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return nil, err
+		}
+		return weighted(string(text))
+	}}
+}
+
+// nomad starts Nomad for a port of the agent. It returns a function that runs a new job, and returns the file of its template.
+func (f *federation) nomad(port string) func(name, template string) (file string) {
 	// Templates take the token from the environment. A workload identity would give a local token, which gets no failover.
 	nomad := lab.Program{Path: os.Getenv("NOMAD"), Env: []string{"CONSUL_HTTP_TOKEN=" + readToken}}
 	data := f.TempDir()
 	nomad.Serve(f.T, "agent", "-config="+lab.NomadConfig(f.T, data, `network_interface = "lo"`, f.agent.Addr+":"+port, readToken,
 		"auto_advertise = false\nserver_auto_join = false\nclient_auto_join = false"))
-	return func(name string) client {
-		nomad.Insist(f.T, "job", "run", "-detach", lab.File(f.T, "job.hcl", fmt.Sprintf(job, name)))
+	return func(name, template string) string {
+		nomad.Insist(f.T, "job", "run", "-detach", lab.File(f.T, "job.hcl", fmt.Sprintf(job, name, template)))
 		task := func() []string { return harness.Good(filepath.Glob(filepath.Join(data, "alloc/*", name)))(f.T) }
 		f.Cleanup(func() { // A task outlives Nomad, and its directory has mounts.
 			harness.Good(nomad.Try(context.Background(), "job", "stop", "-detach", "-purge", name))(f.T)
@@ -162,14 +179,7 @@ func (f *federation) nomad() func(name string) client {
 			})
 		})
 		harness.Await(f, "the task", func() bool { return len(task()) > 0 })
-		file := filepath.Join(task()[0], "local/out")
-		return client{name: "Nomad template", look: func() (shares, error) {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				return nil, err
-			}
-			return weighted(string(text))
-		}}
+		return filepath.Join(task()[0], "local/out")
 	}
 }
 

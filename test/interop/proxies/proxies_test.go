@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,7 +38,9 @@ type federation struct {
 	running            []*harness.Process // Traefik and Python
 }
 
-func federate(t *testing.T) *federation {
+// federate starts a federation. The client agent and dc2 get the further settings.
+func federate(t *testing.T, settings ...string) *federation {
+	hcl := strings.Join(settings, "\n")
 	for _, address := range []string{stable, canary, remote} {
 		reply := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, address) })
 		s := &httptest.Server{Listener: harness.Good(net.Listen("tcp", address+":9000"))(t), Config: &http.Server{Handler: reply}}
@@ -48,8 +51,8 @@ func federate(t *testing.T) *federation {
 	lab.Consul(t, f.server, "acl", "policy", "create", "-name=proxy",
 		`-rules=service_prefix "" { policy = "read" } node_prefix "" { policy = "read" } agent_prefix "" { policy = "read" }`)
 	lab.Consul(t, f.server, "acl", "token", "create", "-policy-name=proxy", "-secret="+readToken)
-	f.agent = lab.Enroll(t, f.server, "worker", "ports { http_steered = "+port+" }")
-	f.dc2 = lab.Enroll(t, f.server, "worker", "", "-new-datacenter=dc2") // TestTraefikTraps needs equal node names.
+	f.agent = lab.Enroll(t, f.server, "worker", "ports { http_steered = "+port+" }\n"+hcl)
+	f.dc2 = lab.Enroll(t, f.server, "worker", hcl, "-new-datacenter=dc2") // TestTraefikTraps needs equal node names.
 	lab.Consul(t, f.agent, "catalog", "nodes", "-datacenter=dc2")
 	lab.Put(t, f.server, "/v1/config", fmt.Sprintf(`{"Kind": "service-resolver", "Name": "web",
 		"Failover": {"*": {"Datacenters": ["dc2"]}},
@@ -129,10 +132,10 @@ func TestEvents(t *testing.T) {
 	}
 	deploy()
 	f.register(f.dc2, "web", remote, check, weightTag)
-	template := f.nomad()
+	template := f.nomad(port)
 	start := func(job string) []client {
 		polling, watching := f.traefik("polling Traefik", time.Second), f.traefik("watching Traefik", 0)
-		return []client{polling.host("web"), watching.host("web"), f.python(), template(job)}
+		return []client{polling.host("web"), watching.host("web"), f.python(), rendered(template(job, weightsTemplate))}
 	}
 	all := start("first")
 	f.await("the first routes", even, all...)
@@ -195,6 +198,7 @@ func TestTraefikTraps(t *testing.T) {
 
 	// Traefik drops a router that the tags of two services define.
 	lab.Put(t, f.server, "/v1/config", `{"Kind": "service-resolver", "Name": "old", "Redirect": {"Service": "next"}}`)
+	f.register(f.agent, "old", stable, nil, "traefik.enable=true")
 	f.follow("redirect", shares{canary: 100}, both("old")...)
 	f.follow("target of the redirect", shares{canary: 100}, both("next")...)
 	f.split(`{"Weight": 50, "ServiceSubset": "stable"}, {"Weight": 50, "Service": "next"}`)
