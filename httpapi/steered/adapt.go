@@ -3,7 +3,6 @@ package steered
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"consul.internal/httpapi/edge"
@@ -15,15 +14,6 @@ import (
 // The clients of the steered port believe that they read one service of one datacenter. They key instances by node and ID, and
 // Traefik reads tags as routes. This file rewrites the instances of other services and datacenters to fit that belief. The
 // instances that the client has asked for are the name's home, and keep their IDs and tags (R6).
-
-// isSwitch reports whether a tag only turns a service on for a proxy. With exposedByDefault=false, Traefik sends
-// ?tag=traefik.enable=true with every read. Unlike another tag, a switch does not turn off the default failover.
-func isSwitch(tag string) bool { return strings.HasSuffix(tag, ".enable=true") }
-
-// hasSettings reports whether there is a key=value tag, which may be a route or its guard.
-func hasSettings(tags []string) bool {
-	return slices.ContainsFunc(tags, func(tag string) bool { return strings.Contains(tag, "=") })
-}
 
 // switchedOn returns the instances of a target that will have the question's switches after the lending.
 func (c *computation) switchedOn(ctx context.Context, datacenter string, all []*catalog.Instance) []*catalog.Instance {
@@ -76,8 +66,8 @@ func (c *computation) lenders() []*catalog.Instance {
 	return withTags(c.home.Instances, c.q.Switches)
 }
 
-// lentTags returns the tags that other instances borrow. They are those of the first lender, unless the lenders differ. A drained or
-// failing instance may have outdated routes, and Traefik drops a router whose definitions differ.
+// lentTags returns the tags that other instances borrow. They are those of the first lender, unless the lenders differ. A canary has
+// routes of its own, a drained or failing instance may have outdated ones, and Traefik drops a router whose definitions differ.
 func (c *computation) lentTags() []string {
 	lenders := c.lenders()
 	if len(lenders) == 0 {
@@ -92,11 +82,12 @@ func (c *computation) lentTags() []string {
 		answered[[2]string{e.Node.Name, e.Service.ID}] = e.atHome
 	}
 	rank := func(i *catalog.Instance) (n int) {
-		hasRoutes := slices.ContainsFunc(i.Service.Tags, func(tag string) bool {
-			return strings.Contains(tag, "=") && !strings.HasSuffix(tag, ".enable=false")
-		})
+		tags := i.Service.Tags
 		for _, better := range []bool{ // the most important first
-			hasRoutes, len(i.Service.Tags) > 0, answered[[2]string{i.Node.Name, i.Service.ID}], i.Status() == catalog.Passing, home.DrainOf(i) == nil,
+			slices.ContainsFunc(tags, func(tag string) bool { return isRouting(tag) && !isOff(tag) }),
+			slices.ContainsFunc(tags, func(tag string) bool { return isSetting(tag) && !isOff(tag) }),
+			len(tags) > 0, !slices.ContainsFunc(tags, isCanary),
+			answered[[2]string{i.Node.Name, i.Service.ID}], i.Status() == catalog.Passing, home.DrainOf(i) == nil,
 		} {
 			n *= 2
 			if better {
@@ -120,12 +111,14 @@ func (c *computation) lend(borrowers []Entry) {
 	}
 	serves := slices.ContainsFunc(c.entries, func(e Entry) bool { return e.atHome })
 	for _, e := range borrowers {
-		unguarded := hasSettings(e.Service.Tags) && !hasSettings(tags)
+		own := e.Service.Tags
+		lostGuard := loses(own, tags, isGuard)
+		unguarded := loses(own, tags, isSetting) || (lostGuard && loses(own, tags, isRouting)) // version=1 replaces no guard
 		switch {
 		case unguarded && !serves && c.q.Form == listed:
 			c.hidden = true
 			c.warn(hiddenName, "")
-		case unguarded, len(e.Service.Tags) > 0 && len(tags) == 0:
+		case unguarded, lostGuard, len(own) > 0 && len(tags) == 0:
 			c.warn(lostTags, e.Node.Datacenter)
 		}
 		s := e.edit()

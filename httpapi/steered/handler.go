@@ -19,6 +19,7 @@ import (
 	"consul.internal/steer"
 	"consul.internal/view"
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 )
 
 // StaleHeader is set to "true" if the response's traffic shares were computed from stale data.
@@ -69,9 +70,9 @@ type Handler struct {
 	warnings    logx.Throttles[warning]
 	clock       atomic.Uint64 // the last moment
 
-	// These keep the lists from taking the processors that DNS needs (G1).
-	scanning  slots // one listing at a time checks or encodes all its names
-	computing slots // see parallelNames
+	// All listings together use about one processor, because DNS waits when none is free (G1).
+	scanning  lock                // held to check, compute or encode the names of a listing
+	computing *semaphore.Weighted // see parallelNames
 
 	mu       sync.Mutex
 	watches  map[digest]*watch                    // keyed by question.key; removed when no request uses the watch
@@ -82,8 +83,8 @@ type Handler struct {
 
 func New(deps Deps) *Handler {
 	return &Handler{
-		followed: followed{limit: deps.MaxFollowed}, listings: listings{all: map[audience]*listing{}},
-		scanning: make(slots, 1), computing: make(slots, parallelNames),
+		followed: followed{limit: deps.MaxFollowed}, listings: listings{all: map[audience]*listing{}, unfit: map[audience]listSize{}},
+		scanning: make(lock, 1), computing: semaphore.NewWeighted(parallelNames),
 		deps: deps, watches: map[digest]*watch{}, readers: map[view.Subject]map[*watch]struct{}{}, versions: map[digest]version{},
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -20,6 +20,10 @@ import (
 const (
 	// parallelNames is how many names of all listings may wait for a server at once. It leaves DNS most of a mirror's pending slots.
 	parallelNames = 128
+	// batchNames is how many names a listing computes before another listing gets its turn.
+	batchNames = 32
+	// headStart is how long a name is computed alone. One that takes longer probably waits for a server, so the next one begins.
+	headStart = 250 * time.Microsecond
 	// maxSwitches limits the switches for which a listing follows a name separately. Each proxy has one.
 	maxSwitches = 8
 )
@@ -33,7 +37,7 @@ type listing struct {
 	used  time.Time
 	names int
 
-	working slots              // lock that guards the rest
+	working lock               // guards the rest
 	results map[string]*result // by folded name
 	latest  *overview
 	covers  moment // latest has all changes before this
@@ -42,7 +46,7 @@ type listing struct {
 // newListing returns an empty listing. It keeps the rights that its first reader has now, and none of that reader's identity, so
 // no later change of one token affects the others.
 func newListing(a audience, q *question, who *acl.Principal) *listing {
-	return &listing{audience: a, working: make(slots, 1), results: map[string]*result{}, each: question{
+	return &listing{audience: a, working: make(lock, 1), results: map[string]*result{}, each: question{
 		Form: listed, Client: q.Client, OnlyPassing: q.OnlyPassing, Translate: q.Translate, translator: q.translator,
 		reader: &acl.Principal{Authorizer: who.Authorizer, Rules: who.Rules, Remote: who.Remote},
 	}}
@@ -138,20 +142,29 @@ func (h *Handler) doubtEmptyList(ctx context.Context, who *acl.Principal) error 
 
 // update computes the results of the sorted names that no longer hold. If ctx ends, it keeps what it has for the next reader.
 func (h *Handler) update(ctx context.Context, l *listing, names []string) {
-	outdated := h.outdated(ctx, l, names)
 	var workers sync.WaitGroup
 	var mu sync.Mutex
-	for _, name := range outdated {
-		if !h.computing.take(ctx) {
+	for batch := range slices.Chunk(h.outdated(ctx, l, names), batchNames) {
+		if h.computing.Acquire(ctx, int64(len(batch))) != nil {
 			break
 		}
-		workers.Go(func() {
-			defer h.computing.release()
-			res := h.computeListed(ctx, l.each, name)
-			mu.Lock()
-			defer mu.Unlock()
-			l.results[name] = res
-		})
+		h.scanning.take(context.WithoutCancel(ctx))
+		for _, name := range batch {
+			done := make(chan struct{})
+			workers.Go(func() {
+				defer h.computing.Release(1)
+				defer close(done)
+				res := h.computeListed(ctx, l.each, name)
+				mu.Lock()
+				defer mu.Unlock()
+				l.results[name] = res
+			})
+			select {
+			case <-done:
+			case <-time.After(headStart):
+			}
+		}
+		h.scanning.release()
 	}
 	workers.Wait()
 	if len(l.results) > len(names) {
@@ -192,8 +205,15 @@ func (h *Handler) computeListed(ctx context.Context, q question, name string) *r
 	for _, v := range variantsOf(q, res) {
 		other := h.compute(ctx, v, func(view.Subject) {})
 		other.body, other.entries = nil, nil
-		res.variants, res.err = append(res.variants, variant{v, other}), cmp.Or(res.err, other.err)
-		res.content = sha256.Sum256(append(res.content[:], other.content[:]...))
+		res.variants = append(res.variants, variant{v, other})
+		res.content = sha256.Sum256(fmt.Append(nil, res.content, other.content, other.err != nil))
+		switch { // keep Traefik from a read that fails; see answerAll
+		case other.err == nil:
+		case len(v.Switches) > 0:
+			res.switchedOff = append(res.switchedOff, v.Switches...)
+		default:
+			res.err = cmp.Or(res.err, other.err)
+		}
 	}
 	if res.home != nil {
 		local, _ := json.Marshal(res.home.Instances) // the same type has just been encoded
@@ -202,8 +222,8 @@ func (h *Handler) computeListed(ctx context.Context, q question, name string) *r
 	return res
 }
 
-// variantsOf returns the other questions that Traefik may ask about a listed name, by its tags. Their answers can change or fail
-// while the name's plain answer stays. The lists must then change too; see SteeringCheck and answerAll.
+// variantsOf returns the other questions that Traefik may ask about a name, by its listed tags. Their answers can change or fail
+// while the name's plain answer stays. The lists must then change too; see SteeringCheck.
 func variantsOf(q question, res *result) (out []*question) {
 	var all []*catalog.Instance
 	for _, l := range res.lookups {
@@ -212,12 +232,13 @@ func variantsOf(q question, res *result) (out []*question) {
 		}
 	}
 	switches := map[string]bool{}
-	for _, i := range all {
+	local, others := res.listed()
+	for _, i := range slices.Concat(local, others) {
 		for _, tag := range i.Service.Tags {
 			if isSwitch(tag) {
 				switches[tag] = true
 			}
-			inMesh := strings.HasSuffix(tag, ".consulcatalog.connect=true") && i.Service.Proxy.DestinationServiceName == ""
+			inMesh := isMesh(tag) && i.Service.Proxy.DestinationServiceName == ""
 			q.Connect = q.Connect || inMesh
 		}
 	}

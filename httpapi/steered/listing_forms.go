@@ -14,15 +14,7 @@ import (
 func encodeServices(res *result, q *question, answers []*result) {
 	services := make(map[string][]string, len(answers))
 	for _, a := range answers {
-		var local, others []*catalog.Instance
-		if a.home != nil {
-			local = a.home.Instances
-		}
-		for _, e := range a.entries {
-			if !e.atHome {
-				others = append(others, e.Instance)
-			}
-		}
+		local, others := a.listed()
 		name := spelling(local, others)
 		matching, err := q.matching(slices.Concat(local, others))
 		res.err = cmp.Or(res.err, err)
@@ -31,7 +23,13 @@ func encodeServices(res *result, q *question, answers []*result) {
 			if i.Service.Name != name && q.narrows() && !slices.Contains(others, i) { // as on port 8500
 				key = i.Service.Name
 			}
-			services[key] = append(edge.List(services[key]), i.Service.Tags...)
+			tags := edge.List(services[key])
+			for _, tag := range i.Service.Tags {
+				if !slices.Contains(a.switchedOff, tag) {
+					tags = append(tags, tag)
+				}
+			}
+			services[key] = tags
 		}
 	}
 	for name, tags := range services {
@@ -39,6 +37,19 @@ func encodeServices(res *result, q *question, answers []*result) {
 		services[name] = slices.Compact(tags)
 	}
 	encode(res, services)
+}
+
+// listed returns the instances whose tags the list shows for a name: all local ones, and the others of its answer.
+func (res *result) listed() (local, others []*catalog.Instance) {
+	if res.home != nil {
+		local = res.home.Instances
+	}
+	for _, e := range res.entries {
+		if !e.atHome {
+			others = append(others, e.Instance)
+		}
+	}
+	return local, others
 }
 
 // spelling returns the name of the oldest local instance, or else of the first other one. Instances may differ in letter case.

@@ -20,6 +20,10 @@ func (h *Handler) readableNames(ctx context.Context, who *acl.Principal, o *over
 	if o.stale = known.Stale; known.Stale {
 		o.confirmed = o.confirmed.Add(-known.Age)
 	}
+	if !h.scanning.take(ctx) {
+		return nil, ctx.Err()
+	}
+	defer h.scanning.release()
 	names := known.Services[:0]
 	for _, name := range known.Services {
 		switch {
@@ -37,7 +41,11 @@ func (h *Handler) readableNames(ctx context.Context, who *acl.Principal, o *over
 // names returns the local names. While a client agent has no current full copy, it adds the servers' list, which lacks the names
 // that have only rules. Extra names do no harm, because each one is looked up.
 func (h *Handler) names(ctx context.Context) (view.Names, error) {
+	if !h.scanning.take(ctx) {
+		return view.Names{}, ctx.Err()
+	}
 	known, err := h.deps.Views.ServiceNames()
+	h.scanning.release()
 	if err != nil || known.Pushed {
 		return known, err
 	}

@@ -146,8 +146,8 @@ func TestWorkEndsWithItsClient(t *testing.T) {
 	l := newCrowd(t, services, 0, "")
 	ctx, cancel := context.WithCancel(t.Context())
 	l.h.deps.Views = leaving{l, cancel}
-	if res, done := l.list(ctx, "dns"), len(l.results()); res != nil || done == 0 || done > parallelNames+1 {
-		t.Errorf("a reader that has left got %v after %d names, want nothing after 1 to %d", res, done, parallelNames+1)
+	if res, done := l.list(ctx, "dns"), len(l.results()); res != nil || done == 0 || done > 2*parallelNames {
+		t.Errorf("a reader that has left got %v after %d names, want nothing after 1 to %d", res, done, 2*parallelNames)
 	}
 	if res, done := l.list(t.Context(), "dns"), len(l.results()); res.err != nil || done != services {
 		t.Errorf("the next reader got the error %v after %d names, want all %d", res.err, done, services)
@@ -183,4 +183,22 @@ func TestRemoteTargetsCountTowardsTheLimit(t *testing.T) {
 		l.add("dc1", 6, "a", named("e"), func(i *catalog.Instance) { i.Service.Name = "d" })
 		want("four names again", condition.Advice)
 	})
+}
+
+// TestListOmitsSwitchWhoseReadFails has a name that only a Traefik with exposedByDefault=false cannot read.
+func TestListOmitsSwitchWhoseReadFails(t *testing.T) {
+	l := newLab(t)
+	l.h.followed.limit = 10
+	l.add("dc1", 1, "a")
+	l.add("dc1", 2, "a", status(catalog.Critical), func(i *catalog.Instance) { i.Service.Tags = []string{"traefik.enable=true"} })
+	l.steer("dc1", &catalog.Policy{Failover: []string{"dc2"}})
+	for _, tt := range []struct {
+		standby error
+		want    string
+	}{{nil, `{"web":["a","traefik.enable=true"]}`}, {fault.Unavailable, `{"web":["a"]}`}} {
+		l.failures["dc2"] = tt.standby
+		if got, _ := l.list(t.Context(), "").body.MarshalJSON(); string(got) != tt.want {
+			t.Errorf("with the error %v in dc2, the list is %s, want %s", tt.standby, got, tt.want)
+		}
+	}
 }

@@ -15,7 +15,9 @@ const (
 	// maxListings and maxListed limit the listings, and the names in all of them. Readers of the whole catalog do not count, so
 	// that no crowd can lock out a proxy. They need only two listings for each locality.
 	maxListings = 256
-	maxListed   = 1 << 16
+	maxListed   = 1 << 15
+	// maxUnfit limits the refused audiences that are remembered. It is the size of the token cache.
+	maxUnfit = 4096
 	// listingIdle is how long an unused listing keeps its place. Traefik polls every 15 s.
 	listingIdle = time.Minute
 )
@@ -31,7 +33,8 @@ type audience struct {
 type listings struct {
 	mu      sync.Mutex
 	all     map[audience]*listing
-	refused time.Time // when an audience was last refused
+	unfit   map[audience]listSize // the lists for which there was no room, so that a retry costs no pass over the names
+	refused time.Time             // when an audience was last refused
 }
 
 // of returns the listing for a reader.
@@ -40,7 +43,9 @@ func (ls *listings) of(q *question, who *acl.Principal) (*listing, error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if ls.all[a] == nil {
-		if count, _ := ls.used(); count >= maxListings && !a.rights.Whole {
+		count, total := ls.used()
+		wanted := ls.unfit[a].names
+		if !a.rights.Whole && (count >= maxListings || (wanted > 0 && total+wanted > maxListed)) {
 			return nil, ls.refuse()
 		}
 		ls.all[a] = newListing(a, q, who)
@@ -63,6 +68,9 @@ func (ls *listings) resize(l *listing, names int) error {
 		}
 		if _, total := ls.used(); total-l.names+names > limit {
 			delete(ls.all, l.audience)
+			if len(ls.unfit) < maxUnfit {
+				ls.unfit[l.audience] = listSize{names: names, at: time.Now()}
+			}
 			return ls.refuse()
 		}
 	}
@@ -100,4 +108,5 @@ func (ls *listings) expire() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	maps.DeleteFunc(ls.all, func(_ audience, l *listing) bool { return time.Since(l.used) > listingIdle })
+	maps.DeleteFunc(ls.unfit, func(_ audience, s listSize) bool { return time.Since(s.at) > listingIdle })
 }

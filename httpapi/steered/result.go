@@ -43,10 +43,11 @@ type result struct {
 	index     uint64
 
 	// A listing builds its responses from these.
-	entries    []Entry
-	home       *view.Service // the name in the asked datacenter, or nil
-	registered digest        // of home
-	hidden     bool          // the lists omit the name; see computation.lend
+	entries     []Entry
+	home        *view.Service // the name in the asked datacenter, or nil
+	registered  digest        // of home
+	hidden      bool          // the lists omit the name; see computation.lend
+	switchedOff []string      // the list omits these switches, because a read with them fails
 
 	// The inputs of the result, which Handler.holds checks for changes.
 	lookups     []lookup

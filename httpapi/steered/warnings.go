@@ -18,8 +18,8 @@ type shortfall string
 const (
 	localToken shortfall = "a client of the steered port gets no instances of a remote datacenter, because its token is local; " +
 		"give it a global token"
-	lostTags shortfall = "the steered port returns an instance without its tags, because it is of another service or may be in a branch, " +
-		"and no local instance of the name has such tags to lend; see docs/guides/proxies.md"
+	lostTags shortfall = "the steered port returns an instance without its tags or guards, because it is of another service or may be " +
+		"in a branch, and no local instance of the name has such tags to lend; see docs/guides/proxies.md"
 	hiddenName shortfall = "the steered port does not list a name, because its instances have lost their key=value tags, and a proxy " +
 		"would publish them without their guards; register a local instance with the name's tags, see docs/guides/proxies.md"
 	mixedIdentities shortfall = "the steered port gives a mesh client only the service's own instances of one datacenter, although a rule " +

@@ -43,7 +43,7 @@ type watch struct {
 	q       *question
 	wake    chan struct{} // signals that a watched service has changed
 	keeper  chan struct{} // lock held by the request that waits for changes
-	working slots         // lock held during a refresh
+	working lock          // held during a refresh
 	covers  moment        // the result has all changes before this; guarded by working
 
 	// Handler.mu guards these.
@@ -200,7 +200,7 @@ func (h *Handler) join(q *question) *watch {
 	w := h.watches[q.key]
 	if w == nil {
 		w = &watch{
-			q: q, wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), working: make(slots, 1),
+			q: q, wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), working: make(lock, 1),
 			subjects: map[view.Subject]bool{}, next: make(chan struct{}),
 		}
 		h.watches[q.key] = w

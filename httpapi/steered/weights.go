@@ -42,8 +42,8 @@ func applyWeights(entries []Entry) (ok bool) {
 		weights = smallWeights(shares)
 	}
 	for n, e := range entries {
-		if w := weights[n]; w > 0 && (e.Weight() != w || e.Service.Weights.Passing != w) { // nginx refuses a Passing of 0
-			e.edit().Weights = catalog.Weights{Passing: w, Warning: w}
+		if w := weights[n]; e.Weight() != w || e.Service.Weights.Passing != w {
+			e.edit().Weights = catalog.Weights{Passing: max(w, 1), Warning: w} // nginx refuses the weight 0
 		}
 	}
 	return fillWeightTags(entries, weights) || registered || equal

@@ -37,3 +37,12 @@ func TestApplyWeights(t *testing.T) {
 		}
 	}
 }
+
+func TestInstanceWithoutShareGetsLeastWeight(t *testing.T) {
+	s := &catalog.Service{Weights: catalog.Weights{Passing: 10}}
+	warning := &catalog.Instance{Service: s, Checks: []*catalog.Check{{Status: catalog.Warning}}}
+	applyWeights([]Entry{{Instance: &catalog.Instance{Service: s}, Share: 1}, {Instance: warning}})
+	if got, want := warning.Service.Weights, (catalog.Weights{Passing: 1}); got != want {
+		t.Errorf("the weights are %+v, want %+v", got, want)
+	}
+}

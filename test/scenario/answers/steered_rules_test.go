@@ -12,24 +12,30 @@ import (
 
 func TestSteeredPortHidesUnguardedNames(t *testing.T) {
 	withProxy(t, "", func(p proxy) {
-		const without = `{"admin":["guard=lock"],"consul":[]}`
-		p.place("fra1", "admin", "a", "passing", "guard=lock")
+		const without = `{"admin":["t.enable=false"],"consul":[]}`
+		p.place("fra1", "admin", "a", "passing", "t.enable=false")
 		p.entry("service-resolver", "web", `"Redirect": {"Service": "admin"}`)
 		p.want("its own route", "web/a[]", webHealth)
-		p.Now("no instance", p.sees(without, allNames), p.sees("admin/a[guard=lock]", allChecks))
+		p.Now("no instance", p.sees(without, allNames), p.sees("admin/a[t.enable=false]", allChecks))
 		p.wantLog("does not list a name", 1)
 
 		p.place("fra1", "web", "w", "passing", "v1")
 		p.want("a leftover instance", "web/a[v1]", webHealth)
 		p.Now("it has no settings to lend", p.sees(without, allNames))
-		p.place("fra1", "web", "w", "critical", "guard=own")
-		p.want("it lends a guard", `{"admin":["guard=lock"],"consul":[],"web":["guard=own"]}`, allNames)
+		p.place("fra1", "web", "w", "passing", "version=1")
+		p.want("an unrelated setting", "web/a[version=1]", webHealth)
+		p.Now("it replaces no guard", p.sees(without, allNames))
+		p.place("fra1", "web", "w", "critical", "t.http.routers.w.rule=own")
+		p.want("it lends a route", `{"admin":["t.enable=false"],"consul":[],"web":["t.http.routers.w.rule=own"]}`, allNames)
+		p.place("fra1", "web", "c", "passing", "t.http.routers.c.rule=canary", "t.consulcatalog.canary=true")
+		p.Consistently(lab.Freshness, "a canary lends nothing", p.sees("web/a[t.http.routers.w.rule=own]", webHealth))
 
+		p.Insist("fra1", "PUT /v1/catalog/deregister", `{"Node": "n", "ServiceID": "c"}`)
 		p.Insist("fra1", "DELETE /v1/config/service-resolver/web", "")
 		p.place("fra1", "web", "w", "passing")
 		p.entry("traffic-policy", "web", `"Split": [{"Weight": 90}, {"Weight": 10, "Service": "admin"}]`)
 		p.want("a canary", "web/a[] web/w[]", webHealth)
-		p.Now("it does not take the route down", p.sees(`{"admin":["guard=lock"],"consul":[],"web":[]}`, allNames))
+		p.Now("it does not take the route down", p.sees(`{"admin":["t.enable=false"],"consul":[],"web":[]}`, allNames))
 	})
 }
 
