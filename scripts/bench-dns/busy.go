@@ -4,7 +4,7 @@
 //
 //	busy [flags] zone | fill | check | undrain | idle | changes | listings | snapshots | drains
 //
-// The last five are the loads. Each prints how many operations it has done. See proxies.go for the load of the part "proxies".
+// The last five are the loads. Each prints how many operations it has done. See proxies.go and crowd.go for the loads of the part "proxies".
 package main
 
 import (
@@ -74,6 +74,8 @@ func main() {
 		fmt.Println(b.drain())
 	case "proxies":
 		b.proxies(flag.Args()[1:])
+	case "crowd":
+		b.crowd(flag.Arg(1), flag.Arg(2))
 	default:
 		log.Fatal("there is no such command")
 	}

@@ -1,6 +1,6 @@
 # Sourced by the parts busy and proxies: builds their load, starts NSD with the same answers, and times and checks answers.
 
-(cd "$here/.." && ${GO:-go} build -o "$dir/busy" "$here/bench-dns/busy.go" "$here/bench-dns/proxies.go")
+(cd "$here/.." && ${GO:-go} build -o "$dir/busy" "$here/bench-dns/busy.go" "$here/bench-dns/proxies.go" "$here/bench-dns/crowd.go")
 fail() { echo "bench-dns: $*" >&2; exit 1; }
 busy() { "$dir/busy" -server "$net.21" -binary "$binary" -for "${long}s" "$@"; }
 busy zone >"$dir/busy.zone"

@@ -11,12 +11,13 @@ voters() { [ "$(cli "$1" operator raft list-peers 2>/dev/null | grep -c true)" =
 start_cluster() {
 	local n token=\"$CONSUL_HTTP_TOKEN\"
 	local acl="acl { enabled = true, default_policy = \"deny\", tokens { initial_management = $token, agent = $token, dns = $token } }"
+	local steered='ports { http_steered = 8510 } limits { http_max_conns_per_client = 2000 }'
 	for n in "${servers[@]}"; do launch "a$n" "$n" -server -bootstrap-expect=${#servers[@]} -retry-join=$net.21 -hcl "$acl"; done
 	until_true 60 voters 21
 	cli 21 acl policy create -name=proxy -rules='service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }' >/dev/null
 	cli 21 acl token create -policy-name=proxy -secret=$READER_TOKEN >/dev/null
 	busy -services "$many" fill
-	for n in "${clients[@]}"; do launch "a$n" "$n" -retry-join=$net.21 -hcl "$acl" -hcl 'ports { http_steered = 8510 }'; done
+	for n in "${clients[@]}"; do launch "a$n" "$n" -retry-join=$net.21 -hcl "$acl" -hcl "$steered"; done
 	for n in "${clients[@]}"; do until_true 60 voters "$n"; done
 }
 
@@ -41,6 +42,30 @@ under() { # port of the readers or "none", command that measures; sets delivered
 }
 report() { printf '%-18s servers %6s, client agents %6s, machine %2s %% busy; %s\n' "$1" "$at_servers" "$at_clients" "$machine" "$2"; }
 
+mib() { awk -v key="$2:" '$1 == key { print int($2 / 1024) }' /proc/"${pid[a$1]}"/status; }
+crowd() { # client agent, number of tokens, "equal" or "different" rights; sets share, grown, slowest and served
+	local agent=$1 one began used
+	"$dir/gen" -a "$net.$agent" -w 64 -e 8600 30 1 s%d.service.consul "$many" "${pid[a$agent]}" >/dev/null
+	{
+		read -r _ || fail "the first reader has failed"
+		one=$(mib "$agent" VmRSS)
+		echo 5 >/proc/"${pid[a$agent]}"/clear_refs # resets the peak
+		probe crowd "$net.$agent" 8600 "${pid[a$agent]}" || fail "the agent does not answer"
+		began=$(date +%s%N) used=$(cpu "$agent")
+		read -r served || fail "the readers have failed"
+		share=$((($(cpu "$agent") - used) * 100 / ($(date +%s%N) - began))) grown=$(($(mib "$agent" VmHWM) - one))
+	} < <(busy -services "$many" -agent "$net.$agent" crowd "$2" "$3")
+	p99 crowd >/dev/null || fail "the agent has lost an answer or given a wrong one"
+	slowest=$(($(cut -d' ' -f8 "$dir/crowd.line") / 1000))
+	echo "$2 readers of the list with $3 rights: $served; $share % of a core, $grown MiB more than one reader, slowest DNS answer $slowest ms"
+}
+crowds() {
+	crowd 32 100 equal
+	((share < 15 && grown < 150)) || fail "readers with equal rights must cost under 15 % of a core and 150 MiB"
+	crowd 33 1000 different
+	((slowest < 100 && grown < 300)) || fail "readers with different rights must leave DNS under 100 ms, and cost under 300 MiB"
+}
+
 declare -A cost
 added() { awk "BEGIN { print ${cost[$1]} - ${cost[none]} }"; }
 for many in ${SERVICES:-1000 100}; do
@@ -64,6 +89,7 @@ for many in ${SERVICES:-1000 100}; do
 			theirs=$(p99 nsd) || fail "NSD has lost an answer or given a wrong one"
 			echo "DNS p99 with readers on $port: $ours us, NSD $theirs us; ratio $(goal "$ours" $((theirs > 250 ? theirs : 250)) 2)"
 		done
+		long=15 crowds
 	fi
 	for n in "${clients[@]}" "${servers[@]}"; do
 		{ kill -9 "${pid[a$n]}" && wait "${pid[a$n]}"; } 2>/dev/null || true
