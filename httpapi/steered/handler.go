@@ -70,8 +70,8 @@ type Handler struct {
 	warnings    logx.Throttles[warning]
 	clock       atomic.Uint64 // the last moment
 
-	// All listings together use about one processor, because DNS waits when none is free (G1).
-	scanning  lock                // held to check, compute or encode the names of a listing
+	// All listings together use at most half a processor, because DNS waits when none is free (G1).
+	scanning  pacedLock           // held to check, compute or encode the names of a listing
 	computing *semaphore.Weighted // see parallelNames
 
 	mu       sync.Mutex
@@ -84,7 +84,7 @@ type Handler struct {
 func New(deps Deps) *Handler {
 	return &Handler{
 		followed: followed{limit: deps.MaxFollowed}, listings: listings{all: map[audience]*listing{}, unfit: map[audience]listSize{}},
-		scanning: make(lock, 1), computing: semaphore.NewWeighted(parallelNames),
+		scanning: pacedLock{lock: make(lock, 1)}, computing: semaphore.NewWeighted(parallelNames),
 		deps: deps, watches: map[digest]*watch{}, readers: map[view.Subject]map[*watch]struct{}{}, versions: map[digest]version{},
 	}
 }
