@@ -33,10 +33,10 @@ func listening(t *testing.T, caller rpc.Caller, change func(*Config)) (*Server, 
 			t.Error(err)
 		}
 	})
-	if len(s.Addrs()) == 0 {
+	if len(s.Listeners()) == 0 {
 		return s, ""
 	}
-	return s, s.Addrs()[0].String()
+	return s, s.Listeners()[0].Addr().String()
 }
 
 // raw sends text over a new connection and returns the status and body of the response.

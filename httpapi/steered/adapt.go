@@ -84,9 +84,9 @@ func (c *computation) lentTags() []string {
 	rank := func(i *catalog.Instance) (n int) {
 		tags := i.Service.Tags
 		for _, better := range []bool{ // the most important first
-			slices.ContainsFunc(tags, func(tag string) bool { return isRouting(tag) && !isOff(tag) }),
+			!slices.ContainsFunc(tags, isCanary), slices.ContainsFunc(tags, isRouter), slices.ContainsFunc(tags, isSwitch),
 			slices.ContainsFunc(tags, func(tag string) bool { return isSetting(tag) && !isOff(tag) }),
-			len(tags) > 0, !slices.ContainsFunc(tags, isCanary),
+			len(tags) > 0,
 			answered[[2]string{i.Node.Name, i.Service.ID}], i.Status() == catalog.Passing, home.DrainOf(i) == nil,
 		} {
 			n *= 2
@@ -112,13 +112,12 @@ func (c *computation) lend(borrowers []Entry) {
 	serves := slices.ContainsFunc(c.entries, func(e Entry) bool { return e.atHome })
 	for _, e := range borrowers {
 		own := e.Service.Tags
-		lostGuard := loses(own, tags, isGuard)
-		unguarded := loses(own, tags, isSetting) || (lostGuard && loses(own, tags, isRouting)) // version=1 replaces no guard
+		unguarded := loses(own, tags, isSetting) || (slices.ContainsFunc(own, isGuard) && !replacesGuards(own, tags))
 		switch {
 		case unguarded && !serves && c.q.Form == listed:
 			c.hidden = true
 			c.warn(hiddenName, "")
-		case unguarded, lostGuard, len(own) > 0 && len(tags) == 0:
+		case unguarded, loses(own, tags, isGuard), len(own) > 0 && len(tags) == 0:
 			c.warn(lostTags, e.Node.Datacenter)
 		}
 		s := e.edit()

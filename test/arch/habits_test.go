@@ -17,7 +17,10 @@ var launches = map[string]string{
 
 // bubbles are test files without a synctest import whose functions other tests call in
 // fake time.
-var bubbles = map[string]bool{"view/feed_test.go": true, "server/external_test.go": true}
+var bubbles = map[string]bool{
+	"view/feed_test.go": true, "server/external_test.go": true, "test/scenario/answers/steered_readers_test.go": true,
+	"test/scenario/answers/steered_rules_test.go": true, "test/scenario/answers/steered_unchanged_test.go": true,
+}
 
 // TestHabits checks that no file has a construct that the project forbids, such as a
 // bare go statement, an init function or a sleep in real time.

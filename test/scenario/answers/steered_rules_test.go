@@ -22,13 +22,16 @@ func TestSteeredPortHidesUnguardedNames(t *testing.T) {
 		p.place("fra1", "web", "w", "passing", "v1")
 		p.want("a leftover instance", "web/a[v1]", webHealth)
 		p.Now("it has no settings to lend", p.sees(without, allNames))
-		p.place("fra1", "web", "w", "passing", "version=1")
-		p.want("an unrelated setting", "web/a[version=1]", webHealth)
-		p.Now("it replaces no guard", p.sees(without, allNames))
-		p.place("fra1", "web", "w", "critical", "t.http.routers.w.rule=own")
-		p.want("it lends a route", `{"admin":["t.enable=false"],"consul":[],"web":["t.http.routers.w.rule=own"]}`, allNames)
 		p.place("fra1", "web", "c", "passing", "t.http.routers.c.rule=canary", "t.consulcatalog.canary=true")
-		p.Consistently(lab.Freshness, "a canary lends nothing", p.sees("web/a[t.http.routers.w.rule=own]", webHealth))
+		for _, unrelated := range []string{"version=1", "metrics.enable=true", "metrics.enable=false"} {
+			p.place("fra1", "web", "w", "passing", unrelated)
+			p.want("a canary lends nothing", "web/a["+unrelated+"]", webHealth)
+			p.Now(unrelated+" replaces no guard", p.sees(without, allNames))
+		}
+		p.place("fra1", "web", "c", "passing", "metrics.enable=true")
+		p.place("fra1", "web", "w", "critical", "t.http.routers.w.rule=own")
+		p.want("a router lends first", "web/a[t.http.routers.w.rule=own]", webHealth)
+		p.want("the name is listed", `{"admin":["t.enable=false"],"consul":[],"web":["metrics.enable=true","t.http.routers.w.rule=own"]}`, allNames)
 
 		p.Insist("fra1", "PUT /v1/catalog/deregister", `{"Node": "n", "ServiceID": "c"}`)
 		p.Insist("fra1", "DELETE /v1/config/service-resolver/web", "")
