@@ -100,7 +100,7 @@ func (d *Daemon) cacheTokens() readcache.Tokens {
 			return d.guard.Principal(ctx, secret)
 		},
 		Offline: func(ctx context.Context, secret string) (*acl.Principal, error) { return d.guard.Offline(ctx, secret) },
-		Refused: func(secret string) { d.guard.Refused(secret) },
+		Refused: func(secret string, blocked bool) { d.guard.Refused(secret, blocked) },
 	}
 }
 

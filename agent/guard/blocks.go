@@ -36,16 +36,20 @@ type blocks struct {
 	asked chan struct{} // closed after the first attempt to fetch the list; nil while not watching
 }
 
-// await keeps the watch of blocked tokens running. If the watch was stopped, await starts it and waits up to blocksHold for the
-// list.
-func (b *blocks) await(ctx context.Context) {
+// start keeps the watch of blocked tokens running. The result is closed once the watch has tried to fetch the list.
+func (b *blocks) start() (asked <-chan struct{}) {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	if b.used = time.Now(); b.asked == nil {
 		b.asked = make(chan struct{})
 		b.wake <- struct{}{}
 	}
-	asked := b.asked
-	b.mu.Unlock()
+	return b.asked
+}
+
+// await is like start. If the watch was stopped, it waits up to blocksHold for the list.
+func (b *blocks) await(ctx context.Context) {
+	asked := b.start()
 	select {
 	case <-asked:
 		return

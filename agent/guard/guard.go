@@ -138,10 +138,14 @@ func (g *Guard) Expire(secret string) {
 	}
 }
 
-// Refused makes a client agent look up a token that the servers have refused in a call, so that an outage does not bring it back.
+// Refused makes a client agent check a token that the servers have refused in a call, so that an outage does not bring it back.
 // The refusal alone proves nothing: a write with a local token may have gone on to the primary datacenter.
-func (g *Guard) Refused(secret string) {
-	if g.cache != nil {
+func (g *Guard) Refused(secret string, blocked bool) {
+	switch {
+	case g.cache == nil:
+	case blocked: // the token stays in the cache, which links its secret to the block
+		g.blocks.start()
+	default:
 		g.cache.Recheck(secret)
 	}
 }

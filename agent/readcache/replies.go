@@ -2,9 +2,9 @@ package readcache
 
 import (
 	"cmp"
-	"container/list"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -55,7 +55,7 @@ func NewReplies(next rpc.Caller, datacenter string, tokens Tokens, clock boottim
 	}
 	c := &Replies{
 		next: next, datacenter: datacenter, tokens: tokens, clock: clock, codec: with,
-		last:       store{entries: map[key]*list.Element{}, owned: map[owner]map[key]*list.Element{}},
+		last:       store{entries: map[key]stored{}, owned: map[owner]*shelf{}},
 		refreshing: map[key]bool{}, silent: map[string]bool{},
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -99,7 +99,7 @@ func (c *Replies) forward(ctx context.Context, method string, in, out any) error
 		// A remote datacenter speaks only for itself: it may have blocked the token, or may not have replicated it yet.
 		c.last.dropOwned(ownerOf(rpc.TokenOf(in)), func(e *entry) bool { return target == c.datacenter || target == e.target })
 		if target == c.datacenter && c.tokens.Refused != nil {
-			c.tokens.Refused(rpc.TokenOf(in))
+			c.tokens.Refused(rpc.TokenOf(in), errors.Is(err, fault.BlockedToken))
 		}
 	}
 	return err

@@ -122,3 +122,38 @@ func TestMemoryIsBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestTokenDisplacesOnlyItsOwnReplies(t *testing.T) {
+	withReplies(t, func(s *servers, _ *Replies, read func(rpc.ReadOptions) (rpc.ReadMeta, error)) {
+		s.tag = strings.Repeat("x", maxBytes/8)
+		for n := range 10 {
+			if _, err := read(rpc.ReadOptions{Target: rpc.Target{Token: "busy"}, Filter: strconv.Itoa(n)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.set(1, 0, fault.NoLeader)
+		if _, err := read(rpc.ReadOptions{}); err != nil {
+			t.Errorf("the other token's read fails with %v, want its last reply", err)
+		}
+	})
+}
+
+func TestNewerReplyStays(t *testing.T) {
+	withReplies(t, func(s *servers, _ *Replies, read func(rpc.ReadOptions) (rpc.ReadMeta, error)) {
+		for _, step := range []struct {
+			from        string
+			after       time.Duration
+			index, want uint64
+		}{{"the leader", 0, 9, 9}, {"a lagging server", time.Second, 5, 9}, {"a new cluster", maxLag, 2, 2}} {
+			time.Sleep(step.after)
+			s.set(step.index, 0, nil)
+			if _, err := read(rpc.ReadOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			s.set(0, 0, fault.NoLeader)
+			if got, err := read(rpc.ReadOptions{}); err != nil || got.Index != step.want {
+				t.Errorf("after a reply of %s, the last reply has the index %d (%v), want %d", step.from, got.Index, err, step.want)
+			}
+		}
+	})
+}

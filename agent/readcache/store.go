@@ -12,6 +12,11 @@ const (
 	maxBytes = 32 << 20
 	// entryOverhead estimates the memory that an entry takes beside its reply.
 	entryOverhead = 800
+	// maxShares keeps the entries of many former tokens from shrinking the share of a token in use.
+	maxShares = 8
+	// maxLag is how much later a reply with a lower index must be confirmed to replace another one. A server that hears from its
+	// leader catches up sooner, so such a reply comes from a new or restored cluster.
+	maxLag = 10 * time.Second
 )
 
 // key is the hash of an operation and its request, including the token.
@@ -35,69 +40,100 @@ type entry struct {
 
 func (e *entry) size() int { return cap(e.reply) + entryOverhead }
 
-// store keeps the most recently used entries that fit into maxBytes. It is safe for concurrent use.
+// lags reports whether e comes from a server that is behind the one that has sent old.
+func (e *entry) lags(old *entry) bool {
+	return e.rights == old.rights && e.index < old.index && e.confirmed.Sub(old.confirmed) < maxLag
+}
+
+// store keeps the most recently used entries that fit into maxBytes. When it is full, a token with more than an equal share
+// displaces only its own entries. It is safe for concurrent use.
 type store struct {
 	mu      sync.Mutex
-	entries map[key]*list.Element
-	owned   map[owner]map[key]*list.Element // the same entries by token, so that a refusal costs no scan
-	lru     list.List                       // of *entry, most recently used first
-	bytes   int
+	entries map[key]stored
+	shelf                    // all entries
+	owned   map[owner]*shelf // the same entries by token
+}
+
+// shelf is a list of entries.
+type shelf struct {
+	lru   list.List // of *entry, most recently used first
+	bytes int
+}
+
+// stored is an entry with its places on the shelves.
+type stored struct {
+	*entry
+	inAll, inOwn *list.Element
 }
 
 // get returns the entry of k, or nil.
 func (s *store) get(k key) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	el := s.entries[k]
-	if el == nil {
-		return nil
+	e, ok := s.entries[k]
+	if ok {
+		s.lru.MoveToFront(e.inAll)
+		s.owned[e.owner].lru.MoveToFront(e.inOwn)
 	}
-	s.lru.MoveToFront(el)
-	return el.Value.(*entry)
+	return e.entry
 }
 
 func (s *store) put(e *entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.remove(s.entries[e.key])
-	s.entries[e.key] = s.lru.PushFront(e)
-	if s.owned[e.owner] == nil {
-		s.owned[e.owner] = map[key]*list.Element{}
+	if old, ok := s.entries[e.key]; ok && e.lags(old.entry) {
+		return
 	}
-	s.owned[e.owner][e.key] = s.entries[e.key]
-	s.bytes += e.size()
+	s.remove(e.key)
+	own := s.owned[e.owner]
+	if own == nil {
+		own = new(shelf)
+		s.owned[e.owner] = own
+	}
+	s.entries[e.key] = stored{e, s.lru.PushFront(e), own.lru.PushFront(e)}
+	s.bytes, own.bytes = s.bytes+e.size(), own.bytes+e.size()
 	for s.bytes > maxBytes {
-		s.remove(s.lru.Back())
+		from := &s.shelf
+		if own.bytes > maxBytes/min(len(s.owned), maxShares) {
+			from = own
+		}
+		s.remove(from.lru.Back().Value.(*entry).key)
 	}
 }
 
 func (s *store) drop(k key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.remove(s.entries[k])
+	s.remove(k)
 }
 
 // dropOwned removes those entries of a token for which match is true.
 func (s *store) dropOwned(o owner, match func(*entry) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, el := range s.owned[o] {
-		if match(el.Value.(*entry)) {
-			s.remove(el)
+	if s.owned[o] == nil {
+		return
+	}
+	for el := s.owned[o].lru.Front(); el != nil; {
+		e := el.Value.(*entry)
+		if el = el.Next(); match(e) {
+			s.remove(e.key)
 		}
 	}
 }
 
-// remove deletes an element, which may be nil. The caller holds s.mu.
-func (s *store) remove(el *list.Element) {
-	if el == nil {
+// remove deletes the entry of k, if there is one. The caller holds s.mu.
+func (s *store) remove(k key) {
+	e, ok := s.entries[k]
+	if !ok {
 		return
 	}
-	e := s.lru.Remove(el).(*entry)
-	delete(s.entries, e.key)
-	delete(s.owned[e.owner], e.key)
-	if len(s.owned[e.owner]) == 0 {
+	own := s.owned[e.owner]
+	delete(s.entries, k)
+	s.lru.Remove(e.inAll)
+	own.lru.Remove(e.inOwn)
+	s.bytes, own.bytes = s.bytes-e.size(), own.bytes-e.size()
+	if own.lru.Len() == 0 {
 		delete(s.owned, e.owner)
 	}
-	s.bytes -= e.size()
 }

@@ -18,7 +18,7 @@ type Tokens struct {
 	// Offline returns the rights that a token has while no server answers, by acl.down_policy.
 	Offline func(ctx context.Context, secret string) (*acl.Principal, error)
 	// Refused reports that the local servers have not accepted a token. It does not block.
-	Refused func(secret string)
+	Refused func(secret string, blocked bool)
 }
 
 // rights identifies what a token may read.
