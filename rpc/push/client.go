@@ -80,6 +80,7 @@ func (cl *Client) open(ctx context.Context, c net.Conn, r Request, heartbeat tim
 }
 
 func (s *Session) handshake(h hello) error {
+	began := time.Now()
 	if err := s.send(h); err != nil {
 		return ErrUnanswered
 	}
@@ -97,7 +98,7 @@ func (s *Session) handshake(h hello) error {
 	if a.Version < minVersion || (h.Shared && !a.Shared) {
 		return ErrOldServer
 	}
-	s.full, s.zones, s.clock = a.Full, a.Zones, newSenderClock()
+	s.full, s.zones, s.clock = a.Full, a.Zones, newSenderClock(time.Since(began), a.Probes)
 	return nil
 }
 
@@ -161,8 +162,12 @@ func (s *Session) Responsive() bool { return false }
 // Recv waits for the next event.
 func (s *Session) Recv() (view.Event, error) {
 	data, err := s.readAnsweringPings()
-	for err == nil && len(data) == stampSize {
-		s.clock.note(data)
+	for err == nil && (len(data) == stampSize || isProbe(data)) {
+		if isProbe(data) {
+			s.clock.answered()
+		} else if s.clock.note(data) {
+			_ = s.write(appendProbe(nil)) // if the write fails, the session ends anyway
+		}
 		data, err = s.readAnsweringPings()
 	}
 	if err != nil {

@@ -10,13 +10,20 @@ import (
 // that did not wait, and any excess is a delay.
 //
 // For example, the stamps 1000 and 2000 arrive at 1020 and 2600. The second write has waited for 580 ms.
+//
+// A lasting excess is either a queue, or a server's clock that has drifted or stood still. Only a round trip tells them apart, so the
+// subscriber then sends a probe, which the server answers with a stamp. That stamp has waited no longer than the probe was late, and the
+// rest of the excess belongs to the clocks.
 
 const (
 	// stampSize is the size of a stamp, which counts the milliseconds since the hello and wraps around. The frame of an event is longer.
 	stampSize = 2
-	// stampMemory is how long a difference counts at least. It outlasts every stall that a session survives. Older differences are
-	// forgotten, because clocks drift, and stand still while a virtual machine is paused.
-	stampMemory = 5 * time.Second
+	// probeMark is the only byte in the frame of a probe, and of its answer. No CBOR value begins with it.
+	probeMark = 0xfe
+	// A subscriber probes when all stamps of the last probeAfter have been later than probeDelay.
+	probeDelay, probeAfter = 100 * time.Millisecond, time.Second
+	// maxRoundTrip limits the round trip that counts as normal, because a handshake may have been slow for other reasons.
+	maxRoundTrip = 300 * time.Millisecond
 )
 
 func stampSince(began time.Time) uint16 { return uint16(time.Since(began).Milliseconds()) }
@@ -29,35 +36,82 @@ func (c *conn) appendStamp(b []byte) []byte {
 	return binary.BigEndian.AppendUint16(b, stampSince(c.greeted))
 }
 
-// senderClock maps a server's stamps to the subscriber's clock. Only the connection's reader uses it.
-type senderClock struct {
-	began time.Time // when the answer to the hello arrived, which counts as the stamp 0
-	sent  time.Time // when the last stamp would have arrived without a delay; zero if the server sends no stamps
+func appendProbe(b []byte) []byte { return append(b, 0, 0, 0, 1, probeMark) }
 
-	difference    int64     // of the last stamp, in milliseconds
-	least, before int64     // the smallest differences of this period and the previous one
-	period        time.Time // when this period began
+func isProbe(frame []byte) bool { return len(frame) == 1 && frame[0] == probeMark }
+
+// answerProbe makes the next write answer a probe.
+func (c *conn) answerProbe() {
+	c.probed.Store(!c.greeted.IsZero())
+	c.wake()
 }
 
-func newSenderClock() senderClock { return senderClock{began: time.Now(), period: time.Now()} }
+// senderClock maps a server's stamps to the subscriber's clock. Only the connection's reader uses it.
+type senderClock struct {
+	began   time.Time // when the answer to the hello arrived, which counts as the stamp 0
+	stamped time.Time // when the last stamp arrived; zero if the server sends no stamps
 
-// note takes the stamp that has just arrived. It ignores anything else.
-func (c *senderClock) note(stamp []byte) {
+	difference time.Duration // of the last stamp
+	baseline   time.Duration // the difference of a stamp that does not wait
+
+	probes    bool          // the server answers probes
+	roundTrip time.Duration // the shortest one so far
+	late      time.Time     // since when all stamps have been late, or zero
+	probed    time.Time     // when the unanswered probe was sent, or zero
+
+	period time.Time     // see forgetOld
+	least  time.Duration // the smallest difference since period
+}
+
+func newSenderClock(handshake time.Duration, probes bool) senderClock {
+	return senderClock{began: time.Now(), period: time.Now(), roundTrip: min(handshake, maxRoundTrip), probes: probes}
+}
+
+// note takes the stamp that has just arrived, and ignores anything else. It reports whether the caller must send a probe.
+func (c *senderClock) note(stamp []byte) (probe bool) {
 	if len(stamp) != stampSize {
+		return false
+	}
+	change := int16(stampSince(c.began) - binary.BigEndian.Uint16(stamp) - uint16(c.difference.Milliseconds()))
+	c.difference += time.Duration(change) * time.Millisecond
+	c.stamped, c.baseline = time.Now(), min(c.baseline, c.difference)
+	switch {
+	case !c.probes:
+		c.forgetOld()
+	case c.difference-c.baseline <= probeDelay:
+		c.late = time.Time{}
+	case c.late.IsZero():
+		c.late = c.stamped
+	case time.Since(c.late) >= probeAfter && c.probed.IsZero():
+		c.late, c.probed = c.stamped, c.stamped
+		return true
+	}
+	return false
+}
+
+// answered records that the last stamp has answered the probe.
+func (c *senderClock) answered() {
+	if c.probed.IsZero() {
 		return
 	}
-	c.difference += int64(int16(stampSince(c.began) - binary.BigEndian.Uint16(stamp) - uint16(c.difference)))
-	if time.Since(c.period) > stampMemory {
-		c.least, c.before, c.period = c.difference, c.least, time.Now()
+	took := time.Since(c.probed)
+	c.probed, c.roundTrip = time.Time{}, min(c.roundTrip, took)
+	c.baseline = max(c.baseline, c.difference-(took-c.roundTrip))
+}
+
+// forgetOld takes an excess that has lasted for two periods for a difference of the clocks. It serves servers of 0.6.0, which answer
+// no probes, and goes with release 0.9.0.
+func (c *senderClock) forgetOld() {
+	const period = 5 * time.Second // outlasts every stall that a session survives
+	if c.least = min(c.least, c.difference); time.Since(c.period) > period {
+		c.baseline, c.least, c.period = c.least, c.difference, time.Now()
 	}
-	c.least = min(c.least, c.difference)
-	c.sent = time.Now().Add(-time.Duration(c.difference-min(c.least, c.before)) * time.Millisecond)
 }
 
 // delay returns how long an event has waited that is read now.
 func (c *senderClock) delay() time.Duration {
-	if c.sent.IsZero() {
+	if c.stamped.IsZero() {
 		return 0
 	}
-	return time.Since(c.sent)
+	return time.Since(c.stamped) + c.difference - c.baseline
 }

@@ -16,13 +16,43 @@ func TestSenderClock(t *testing.T) {
 		"a stamp that wraps": {{1<<16 - 500, 1<<16 + 200, 700}, {1<<16 + 500, 1<<16 + 500, 0}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newSenderClock()
+			c := newSenderClock(0, false)
 			for _, w := range writes {
 				time.Sleep(time.Duration(w.read)*time.Millisecond - time.Since(c.began))
 				c.note([]byte{byte(w.sent >> 8), byte(w.sent)})
 				if got := c.delay().Milliseconds(); got != w.delay {
 					t.Errorf("%s: the write %+v has the delay %d ms", name, w, got)
 				}
+			}
+		})
+	}
+}
+
+// TestProbeTellsQueueFromClock has stamps that are late for a minute.
+func TestProbeTellsQueueFromClock(t *testing.T) {
+	const roundTrip = 80 * time.Millisecond
+	for name, tt := range map[string]struct{ queue, paused time.Duration }{
+		"a steady path": {}, "a queue": {queue: 3 * time.Second}, "a paused sender": {paused: time.Second}, "both": {time.Second, time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, probes := newSenderClock(roundTrip, true), 0
+			note := func() bool {
+				sent := stampSince(c.began.Add(tt.queue + tt.paused))
+				return c.note([]byte{byte(sent >> 8), byte(sent)})
+			}
+			for range 60 {
+				if time.Sleep(time.Second); note() {
+					probes++
+					time.Sleep(roundTrip + tt.queue)
+					note()
+					c.answered()
+				}
+			}
+			if got := c.delay(); got != tt.queue {
+				t.Errorf("%s: the delay is %v, want %v", name, got, tt.queue)
+			}
+			if want := int(tt.paused / time.Second); tt.queue == 0 && probes != want {
+				t.Errorf("%s: %d probes, want %d", name, probes, want)
 			}
 		})
 	}

@@ -26,6 +26,7 @@ type conn struct {
 	subscriber view.Subscriber
 	interval   time.Duration // time between heartbeats
 	beat       atomic.Bool   // the next event should be a heartbeat
+	probed     atomic.Bool   // the next write should answer a probe
 	timer      *time.Timer   // triggers the next heartbeat
 	retry      *time.Timer   // wakes the connection at the time requested by subscriber.Next
 	writeState writeState    // guarded by writers.mu
@@ -54,7 +55,7 @@ func (c *conn) run() error {
 		c.greeted = time.Now()
 	}
 	if h.Shared {
-		if err := c.answerHello(answer{Version: version, Shared: true, Full: true}); err != nil {
+		if err := c.answerHello(answer{Version: version, Shared: true, Full: true, Probes: true}); err != nil {
 			return err
 		}
 		c.node = h.Node
@@ -91,6 +92,10 @@ func (c *conn) run() error {
 		}
 		if len(data) == 0 {
 			c.wakeBeat()
+			continue
+		}
+		if isProbe(data) {
+			c.answerProbe()
 			continue
 		}
 		if data[0] == pongMark {
@@ -145,6 +150,9 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 	buf = buf[:0]
 	if c.pings.due.Swap(false) {
 		buf = append(buf, make([]byte, lengthSize)...)
+	}
+	if c.probed.Swap(false) {
+		buf = appendProbe(c.appendStamp(append(buf, 0, 0, 0, stampSize)))
 	}
 	for stamped := false; ; {
 		e, ok, again, err := c.subscriber.Next(c.beat.Swap(false))

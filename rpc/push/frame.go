@@ -47,11 +47,12 @@ type answer struct {
 	Relayed bool          `cbor:",omitempty"` // the error is view.ErrRelayed
 	Full    bool          `cbor:",omitempty"` // the server supports full copies; see view.Peer
 	Zones   bool          `cbor:",omitempty"` // the server supports DNS zones; see view.Peer
+	Probes  bool          `cbor:",omitempty"` // the server answers the probes of clock.go
 }
 
 // answerOf returns the answer that refuses a session with err, or accepts it if err is nil.
 func answerOf(err error) answer {
-	a := answer{Version: version, Full: true, Zones: true}
+	a := answer{Version: version, Full: true, Zones: true, Probes: true}
 	if err != nil {
 		a.Kind, a.Error, a.Relayed = string(fault.Of(err)), err.Error(), errors.Is(err, view.ErrRelayed)
 	}

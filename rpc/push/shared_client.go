@@ -131,6 +131,13 @@ func (c *sharedClient) closeWhenIdle() {
 	}
 }
 
+// noteStamp dates the following events. The caller holds c.mu.
+func (c *sharedClient) noteStamp(stamp []byte) {
+	if c.wire.clock.note(stamp) {
+		_ = c.send(sharedFrame{op: opProbe}) // a failure ends the connection
+	}
+}
+
 // read processes one frame.
 func (c *sharedClient) read() error {
 	data, err := readFrame(c.wire.in, maxAsk)
@@ -151,14 +158,17 @@ func (c *sharedClient) read() error {
 			return err
 		}
 		_, size := binary.Uvarint(f.body)
-		c.wire.clock.note(f.body[size:])
+		c.noteStamp(f.body[size:])
 		c.pinged = false
 		for _, s := range c.sessions {
 			s.beat(time.Duration(ms) * time.Millisecond)
 		}
 		return nil
 	case opStamp:
-		c.wire.clock.note(f.body)
+		c.noteStamp(f.body)
+		return nil
+	case opProbed:
+		c.wire.clock.answered()
 		return nil
 	case opMark:
 		return c.send(sharedFrame{op: opEcho})

@@ -20,6 +20,7 @@ const (
 	opRead                // the body counts the bytes of events that the session has read since its last opRead
 	opPing                // asks for a heartbeat
 	opEcho                // answers an opMark
+	opProbe               // asks for an opProbed; see clock.go
 )
 
 // Ops that the serving side sends. The values are part of the wire protocol.
@@ -34,6 +35,7 @@ const (
 	opRetry                   // a request refused with answer.Watched may be retried; the body is the Request
 	opMark                    // asks for an opEcho, to measure queueing delay; see window
 	opStamp                   // dates the following frames; the body is a stamp of clock.go
+	opProbed                  // answers an opProbe, with the opStamp before it
 )
 
 const (

@@ -120,6 +120,8 @@ func (c *sharedConn) read(ctx context.Context) error {
 		return c.open(ctx, f.session, r)
 	case f.op == opPing:
 		c.wakeBeat()
+	case f.op == opProbe:
+		c.answerProbe()
 	case f.op == opEcho:
 		c.mu.Lock()
 		defer c.mu.Unlock()

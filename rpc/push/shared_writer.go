@@ -89,6 +89,10 @@ func (c *sharedConn) fill(r *round) {
 		list = slices.Concat(ready, c.all())
 	}
 	c.mu.Unlock()
+	if c.probed.Swap(false) {
+		r.buf = sharedFrame{op: opStamp, body: c.appendStamp(nil)}.append(r.buf)
+		r.buf = sharedFrame{op: opProbed}.append(r.buf)
+	}
 	var starved, unfinished []*serverSession
 	for i, s := range list {
 		if s.turn == r.number || s.ended.Load() {

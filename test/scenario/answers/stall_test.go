@@ -20,7 +20,7 @@ func TestDelayedEventsAreOld(t *testing.T) {
 				s.Distance("1s1", asker, 2*(i+1)*step)
 				time.Sleep(time.Second) // one heartbeat
 			}
-			s.Consistently(time.Second, "the age includes the delay", func() error {
+			s.Consistently(time.Minute, "the age includes the delay", func() error {
 				_, state, err := s.Nodes[asker].Views.Service(s.T.Context(), "dc1", "web")
 				if least := (steps-1)*step - 2*time.Millisecond; err != nil || state.Age < least {
 					return fmt.Errorf("%s has the age %v and the error %v, want at least %v", asker, state.Age, err, least)
