@@ -39,7 +39,7 @@ type parsedSettings struct {
 	roots        *x509.CertPool   // nil if no CA is configured
 	cert         *tls.Certificate // nil without a certificate
 	warnings     []string
-	certWarnings []string // the warnings that are about the certificate in cert_file
+	certWarnings []string // the warnings that are about the certificate in cert_file, or its CA
 	identity     Identity // zero without identity_dir
 
 	authorityEnd time.Time // zero if no CA is configured
@@ -59,7 +59,7 @@ func load(k kind, cfg Config, part Part, now time.Time) (*parsedSettings, error)
 	if l.curves, err = ParseCurves(part.Curves); err != nil {
 		return nil, k.wrap(err)
 	}
-	cas, err := authorities(part, now)
+	cas, err := authorities(part)
 	if err != nil {
 		return nil, k.wrap(err)
 	}
@@ -106,9 +106,9 @@ func ParseAuthorities(text string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// authorities loads the CA certificates from ca_file and ca_path. Expired ones are tolerated as
-// long as at least one is still valid.
-func authorities(part Part, now time.Time) ([]*x509.Certificate, error) {
+// authorities loads the CA certificates from ca_file and ca_path. Expired ones only get a warning, because an agent must
+// start to answer DNS (G2).
+func authorities(part Part) ([]*x509.Certificate, error) {
 	var files []string
 	if part.CAFile != "" {
 		files = append(files, part.CAFile)
@@ -128,9 +128,6 @@ func authorities(part Part, now time.Time) ([]*x509.Certificate, error) {
 		return nil, nil
 	}
 	var all []*x509.Certificate
-	valid := false
-	var expired *x509.Certificate
-	var expiredFile string
 	for _, file := range files {
 		certs, err := readCertificates(file)
 		if err != nil {
@@ -140,24 +137,21 @@ func authorities(part Part, now time.Time) ([]*x509.Certificate, error) {
 			return nil, fault.InKey("ca_file",
 				"ca_file %s holds no certificate in PEM form: give the file of the CA's certificate", file)
 		}
-		for _, c := range certs {
-			all = append(all, c)
-			if now.After(c.NotAfter) {
-				expired, expiredFile = c, file
-			} else {
-				valid = true
-			}
-		}
+		all = append(all, certs...)
 	}
-	switch {
-	case !valid && expired != nil:
-		return nil, fault.Newf(fault.Invalid,
-			"the certificate authority %q in %s expired on %s; make a new one, and certificates signed by it",
-			expired.Subject.CommonName, expiredFile, day(expired.NotAfter))
-	case !valid:
+	if len(all) == 0 {
 		return nil, fault.InKey("ca_path", "ca_path %s holds no certificate in PEM form: put the CA's certificate there", part.CAPath)
 	}
 	return all, nil
+}
+
+// expiredAuthority returns an error if there are CAs, and all of them have expired.
+func (l *parsedSettings) expiredAuthority(now time.Time) error {
+	if l.authorityEnd.IsZero() || !now.After(l.authorityEnd) {
+		return nil
+	}
+	return fault.Newf(fault.Invalid, "the certificate authority in %s expired on %s, so no certificate is accepted; "+
+		"make a new one, and certificates signed by it", cmp.Or(l.part.CAFile, l.part.CAPath), day(l.authorityEnd))
 }
 
 // poolOf returns a pool of the certificates, or nil if there are none.
@@ -232,6 +226,10 @@ func (l *parsedSettings) warn(k kind, cfg Config, weak []string, now time.Time) 
 		say(format, args...)
 		l.certWarnings = append(l.certWarnings, l.warnings[len(l.warnings)-1])
 	}
+	expired := l.expiredAuthority(now)
+	if expired != nil {
+		sayOfCert("%v", expired)
+	}
 	if len(weak) > 0 {
 		say("tls_cipher_suites has suites that are no longer safe; remove %s", strings.Join(weak, ", "))
 	}
@@ -245,7 +243,7 @@ func (l *parsedSettings) warn(k kind, cfg Config, weak []string, now time.Time) 
 			sayOfCert("cert_file %s expired on %s, so other agents refuse it; create a new one", l.part.CertFile, day(leaf.NotAfter))
 		case now.Before(leaf.NotBefore):
 			sayOfCert("cert_file %s is not valid before %s; check this machine's clock", l.part.CertFile, day(leaf.NotBefore))
-		case l.roots != nil && err != nil:
+		case l.roots != nil && err != nil && expired == nil:
 			sayOfCert("cert_file %s is not signed by an authority in ca_file or ca_path, so agents that trust only these refuse it: %v",
 				l.part.CertFile, err)
 		}

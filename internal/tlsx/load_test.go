@@ -15,7 +15,6 @@ import (
 func TestNewRefuses(t *testing.T) {
 	f := newFiles(t)
 	ca := f.authority("ca", -time.Hour, time.Hour)
-	old := f.authority("old", -2*time.Hour, -time.Hour)
 	good := f.cert(ca, "good", tlsx.Request{})
 	other := f.cert(ca, "other", tlsx.Request{})
 	empty := f.write("empty.pem", nil)
@@ -35,7 +34,6 @@ func TestNewRefuses(t *testing.T) {
 		{"empty file of the authority", tlsx.Part{CAFile: empty}, []string{empty, "no certificate in PEM"}},
 		{"text for an authority", tlsx.Part{CAFile: text}, []string{text, "no certificate in PEM"}},
 		{"broken authority", tlsx.Part{CAFile: broken}, []string{broken, "cannot be read"}},
-		{"expired authority", tlsx.Part{CAFile: old.file}, []string{old.file, `"old"`, "expired on"}},
 		{"no directory", tlsx.Part{CAPath: missing}, []string{"ca_path", missing}},
 		{"empty directory", tlsx.Part{CAPath: none}, []string{"ca_path", none, "no certificate"}},
 		{"no certificate file", tlsx.Part{CertFile: missing, KeyFile: good.KeyFile}, []string{"cert_file", missing}},
@@ -161,5 +159,23 @@ func TestWarnings(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestExpiredAuthority(t *testing.T) {
+	f := newFiles(t)
+	old, good := f.authority("old", -2*time.Hour, -time.Hour), f.authority("good", -time.Hour, time.Hour)
+	expired := config(tlsx.Part{CAFile: old.file})
+	s := settings(t, expired)
+	if got := s.Warnings(); len(got) != 1 || !strings.Contains(got[0], old.file+" expired on") || !s.IsCertificateWarning(got[0]) {
+		t.Errorf("the warnings are %q, want a fault for the expired CA", got)
+	}
+	for _, cfg := range []tlsx.Config{expired, config(tlsx.Part{CAFile: good.file})} {
+		if err := s.Reload(cfg); err != nil {
+			t.Errorf("Reload(%s) = %v, want success", cfg.InternalRPC.CAFile, err)
+		}
+	}
+	if err := s.Reload(expired); err == nil {
+		t.Error("a reload has replaced a valid CA with an expired one")
 	}
 }

@@ -44,6 +44,9 @@ func (s *Settings) Reload(cfg Config) error {
 		if err != nil {
 			return err
 		}
+		if old := doors[i].now.Load(); old != nil && old.expiredAuthority(now) == nil && l.expiredAuthority(now) != nil {
+			return doors[i].kind.wrap(l.expiredAuthority(now)) // a wrong file must not replace a working one
+		}
 		next[i] = &current{cfg: cfg, parsedSettings: l}
 	}
 	for i, d := range doors {
@@ -208,7 +211,7 @@ func (d *Protocol) Service() *tls.Config { return d.load().service() }
 
 // ForService is like Protocol.Service but loads the CAs and certificate from the files in part.
 func ForService(part Part) (*tls.Config, error) {
-	roots, err := authorities(part, time.Now())
+	roots, err := authorities(part)
 	if err != nil {
 		return nil, err
 	}

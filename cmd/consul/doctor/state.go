@@ -289,7 +289,7 @@ func (p *checker) certificates(context.Context) {
 		name     string
 		protocol *tlsx.Protocol
 	}{{"tls.internal_rpc", settings.InternalRPC}, {"tls.https", settings.HTTPS}} {
-		if end, ok := d.protocol.AuthorityExpiry(); ok && end.Sub(p.now()) < expiryNotice {
+		if end, ok := d.protocol.AuthorityExpiry(); ok && end.After(p.now()) && end.Sub(p.now()) < expiryNotice {
 			p.found.Add(condition.AuthorityExpires,
 				"the CA of %s expires on %s, in %d days", d.name, end.UTC().Format(time.DateOnly), int(end.Sub(p.now()).Hours()/24))
 		}
