@@ -3,17 +3,19 @@ package replication
 import (
 	"slices"
 	"strings"
+
+	"consul.internal/model/catalog"
 )
 
 // diff compares the current items (have) with the desired ones (want). It returns the items to add
-// or update and the keys to delete. Keys are compared case-insensitively.
+// or update and the keys to delete. Keys are compared without case, as the store does.
 func diff[T any](have, want []T, key func(T) string, same func(a, b T) bool) (put []T, gone []string) {
 	old := make(map[string]T, len(have))
 	for _, h := range have {
-		old[strings.ToLower(key(h))] = h
+		old[catalog.Fold(key(h))] = h
 	}
 	for _, w := range want {
-		k := strings.ToLower(key(w))
+		k := catalog.Fold(key(w))
 		h, there := old[k]
 		delete(old, k)
 		if !there || !same(h, w) {

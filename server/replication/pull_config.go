@@ -2,11 +2,11 @@ package replication
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
+	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
@@ -35,8 +35,6 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	}
 	// Write only entries that differ, and delete those that the primary does not have.
 	_, have := s.Store.State().ConfigEntries().List(nil, "")
-	gone := map[[2]string]bool{}
-	known := map[[2]string]*configentry.Entry{}
 	partial := s.lacksPolicies(out)
 	if partial && !s.partial {
 		s.Log.Warn("config entries come from the primary datacenter through a server of an older release, "+
@@ -51,16 +49,14 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	if err := s.saveUnreplicated(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
 		return 0, err
 	}
+	known := map[string]*configentry.Entry{}
 	for _, e := range have {
-		if !omitted(e) {
-			gone[[2]string{e.Kind, e.Name}] = true
-		}
-		known[[2]string{e.Kind, e.Name}] = e
+		known[entryKey(e)] = e
 	}
 	var tooOld error
+	var want []*configentry.Entry
 	for _, e := range out.Entries {
-		key := [2]string{e.Kind, e.Name}
-		delete(gone, key)
+		key := entryKey(e)
 		if partial && known[key].IsActive() && e.Routes() {
 			// The reply passed through an older server, which drops the Active flag as well as traffic policies. Restore the flag.
 			marked := *e
@@ -83,9 +79,10 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 				e, tooOld = e.WithoutEverywhere(), err
 			}
 		}
-		if old := known[key]; old != nil && old.Same(e) {
-			continue
-		}
+		want = append(want, e)
+	}
+	put, gone := diff(have, want, entryKey, (*configentry.Entry).Same)
+	for _, e := range put {
 		if e.IsPolicy() {
 			if err := s.Store.CanWritePolicies(); err != nil {
 				tooOld = err
@@ -110,8 +107,12 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 			return 0, err
 		}
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(gone), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
-		if err := s.writeConfigReplica(ctx, &fsm.ChangeConfig{Kind: key[0], Name: key[1]}); err != nil {
+	for _, key := range gone {
+		e := known[key]
+		if omitted(e) {
+			continue
+		}
+		if err := s.writeConfigReplica(ctx, &fsm.ChangeConfig{Kind: e.Kind, Name: e.Name}); err != nil {
 			return 0, err
 		}
 	}
@@ -123,6 +124,8 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	s.skipped = tooOld != nil
 	return out.Index, nil
 }
+
+func entryKey(e *configentry.Entry) string { return e.Kind + "/" + catalog.Fold(e.Name) }
 
 // lacksPolicies reports whether an old server on the way from the primary has dropped the traffic policies from out. It returns
 // false if the primary itself is too old to have any.
