@@ -190,6 +190,10 @@ func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *
 		if err != nil {
 			return nil, false, err
 		}
+		if isBareTruncation(buf[:n], ask) {
+			x.r.count.truncated.Add(1)
+			return nil, false, errUnexpected // only TCP can answer, because nothing shows that the rest belongs to this query
+		}
 		if m, err := unpack(buf[:n]); err == nil {
 			if ok, exact := answers(m, ask); ok {
 				m.Truncated = m.Truncated || lacksAnswers(m, buf[:n])
@@ -209,6 +213,16 @@ func (x exchange) overUDP(ctx context.Context, ask *dns.Msg, packed []byte) (m *
 		unexpected++
 	}
 	return nil, false, errUnexpected
+}
+
+// isBareTruncation reports whether wire is a reply to ask that has the flag TC, and no question.
+func isBareTruncation(wire []byte, ask *dns.Msg) bool {
+	const responseAndTruncated = 0x82
+	if len(wire) < headerLen || wire[2]&responseAndTruncated != responseAndTruncated {
+		return false
+	}
+	m, _ := head(wire)
+	return m != nil && m.Id == ask.Id && len(m.Question) == 0
 }
 
 // lacksAnswers reports whether m has fewer answers than the ANCOUNT in wire. The DNS library returns no error for a message that is

@@ -115,6 +115,21 @@ func TestReplyCutBetweenRecords(t *testing.T) {
 	})
 }
 
+func TestTruncatedReplyWithoutQuestion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &network{servers: map[string]server{one: func(network string, q *dns.Msg) []*dns.Msg {
+			if network == "udp" {
+				return []*dns.Msg{{MsgHdr: dns.MsgHdr{Id: q.Id, Response: true, Truncated: true}}}
+			}
+			return []*dns.Msg{replyTo(q, 0, anA)}
+		}}}
+		a := newRecursor(t, w, nil, one).Ask(t.Context(), query("x.example.com.", dns.TypeA))
+		if got := texts(a); !slices.Equal(got, []string{anA}) {
+			t.Errorf("got %q, want the answer over TCP", got)
+		}
+	})
+}
+
 // TestBackslashIsForwarded tests the types whose text the library unpacks without escapes, and packs with them.
 func TestBackslashIsForwarded(t *testing.T) {
 	for _, record := range []string{`x.example.com. 60 IN CAA 0 issue "a\\b"`, `x.example.com. 60 IN URI 1 1 "a\\b"`} {
