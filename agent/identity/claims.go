@@ -190,6 +190,10 @@ func (s *State) unconfirmed() (all []trust.Unconfirmed) {
 // Confirm ends what the status reports under a code. Claims take effect, unless discard is set. The caller must have checked that
 // an administrator asks for it.
 func (k *Keeper) Confirm(code string, discard bool) error {
+	if r := k.State().Ledger.Rollback; discard && r.IsOpen() && r.Code() == code {
+		return fault.Newf(fault.Invalid, "the code %.30q belongs to a rollback, which cannot be discarded: "+
+			`follow the advice of "consul status", and then confirm without -discard`, code)
+	}
 	found := false
 	k.change(func(id *trust.Identity) {
 		if r := id.Ledger.Rollback; r.IsOpen() && r.Code() == code {

@@ -103,7 +103,10 @@ func TestServersPutBackBeforeRevocation(t *testing.T) {
 				wantText(f, "fra1", f.Root, "GET /v1/health/node/c", "Agent alive and reachable")
 
 				last := servers[len(servers)-1]
-				f.Insist(last, "PUT /v1/agent/enrolment/confirm", fmt.Sprintf(`{"Code": %q}`, enrolmentStatus(f, last).Rollback.Code()))
+				code := enrolmentStatus(f, last).Rollback.Code()
+				_, err := f.Request(last, f.Root, "PUT /v1/agent/enrolment/confirm", fmt.Sprintf(`{"Code": %q, "Discard": true}`, code))
+				f.WantRefusal(err, "cannot be discarded")
+				f.Insist(last, "PUT /v1/agent/enrolment/confirm", fmt.Sprintf(`{"Code": %q}`, code))
 				for _, key := range append(servers, "c") {
 					wantCondition(f, key, "the certificate renews itself")
 				}
