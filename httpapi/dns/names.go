@@ -132,7 +132,10 @@ func (a handlers) explain(w http.ResponseWriter, r *http.Request, b *edge.Base) 
 	q := r.URL.Query()
 	name, qtype := q.Get("name"), q.Get("type")
 	if item := r.PathValue("item"); item != "" {
-		name, qtype, _ = strings.Cut(item, "/")
+		name, qtype = item, ""
+		if at := strings.LastIndexAny(item, "/."); at >= 0 && item[at] == '/' { // a name of RFC 2317 has a slash too
+			name, qtype = item[:at], item[at+1:]
+		}
 	}
 	if name == "" {
 		return nil, edge.BadRequest("Missing name")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -126,7 +125,7 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 		if assumes {
 			_, err = client.Raw().Write(explainPath, &assumed, &reply, nil)
 		} else {
-			_, err = client.Raw().Query(explainPath+"/"+url.PathEscape(assumed.Name)+"/"+assumed.Type, &reply, &api.QueryOptions{})
+			_, err = client.Raw().Query(explainPath+"/"+assumed.Name+"/"+assumed.Type, &reply, &api.QueryOptions{})
 		}
 		var e explanation
 		if err = cmp.Or(err, json.Unmarshal(reply, &e)); err != nil {

@@ -261,3 +261,12 @@ func TestExplanationShowsOnlyWhatTheTokenMayRead(t *testing.T) {
 		}
 	}
 }
+
+func TestNameReachesAgentUnchanged(t *testing.T) {
+	addr := agent(t, nil)
+	for _, name := range []string{"70.64/26.2.0.192.in-addr.arpa", "*.corp.example"} {
+		if got, _ := run(addr, "", "-format=json", name, "PTR"); !strings.Contains(got, `"`+name+`."`) {
+			t.Errorf("explain %s printed %s, want that name", name, got)
+		}
+	}
+}
