@@ -134,13 +134,15 @@ func WithoutLeader(voters int, dead []string) condition.Problem {
 
 // Conditions says how many more failures a datacenter with a leader survives. remote is its name, unless it is the agent's own.
 func (s Servers) Conditions(enrolled bool, remote string) (l condition.List) {
-	name := condition.OneName(s.Dead)
-	if _, err := netip.ParseAddrPort(name); err == nil { // gossip does not know the server's name
-		name = condition.OneName(nil)
+	names := slices.Clone(s.Dead)
+	for i, name := range names {
+		if _, err := netip.ParseAddrPort(name); err == nil { // gossip does not know the server's name
+			names[i] = condition.OneName(nil)
+		}
 	}
-	down := condition.ServerDown.With(name)
+	down := condition.ServerDown.ForEach(names)
 	if enrolled {
-		down = condition.EnrolledServerDown.With(remote, name)
+		down = condition.EnrolledServerDown.With(remote).ForEach(names)
 	}
 	const text = "unhealthy: %s; the other servers have a leader, so writes work, "
 	switch spare := s.Voters - len(s.Dead) - (s.Voters/2 + 1); {
@@ -243,7 +245,7 @@ func (r *reportBuilder) findRemovedServers(ctx context.Context, raft *rpc.RaftCo
 	}
 	r.noteAbsent(clients)
 	if slices.Sort(missing); len(missing) > 0 {
-		r.add(Finding{problem: condition.ServerMissing.With(r.remoteName(), condition.OneName(missing)).About(missing...),
+		r.add(Finding{problem: condition.ServerMissing.With(r.remoteName()).ForEach(missing).About(missing...),
 			Title: Naming("server", summary.Few(missing), "is missing", "are missing"),
 			Text:  "enrolled, but not in the cluster: " + phrase(missing)})
 	}

@@ -67,6 +67,12 @@ func (p Problem) With(values ...string) Problem {
 	return p
 }
 
+// ForEach returns p with one final command for each of the names, in place of the command with {NAME}.
+func (p Problem) ForEach(names []string) Problem {
+	p.Final.names = names
+	return p
+}
+
 // Detailed returns p with steps that depend on the machine or on the cause, in place of the general ones.
 func (p Problem) Detailed(steps string) Problem {
 	p.Remedy, p.OnlyIf, p.Final = do("{STEPS}"), "", Remedy{}

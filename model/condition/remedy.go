@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ type Remedy struct {
 	text     string // has "%s" for each command
 	commands []shell.Command
 	values   map[string]string // by placeholder
+	names    []string          // if set, each command with {NAME} is repeated for each of them
 }
 
 type cmd = shell.Command
@@ -50,7 +52,22 @@ func (r Remedy) Commands() []shell.Command {
 	return all
 }
 
-func (r Remedy) String() string { return r.join(r.fill, r.Commands(), shell.Command.String) }
+func (r Remedy) String() string { return r.join(r.fill, r.commands, r.line) }
+
+// line returns a declared command with its values, once for each of r.names if it takes a name.
+func (r Remedy) line(declared shell.Command) string {
+	one := Remedy{commands: []shell.Command{declared}, values: map[string]string{}}
+	maps.Copy(one.values, r.values)
+	if len(r.names) == 0 || !slices.Contains(declared, "{NAME}") {
+		return one.Commands()[0].String()
+	}
+	lines := make([]string, len(r.names))
+	for i, name := range r.names {
+		one.values["{NAME}"] = name
+		lines[i] = one.Commands()[0].String()
+	}
+	return strings.Join(lines, " && ")
+}
 
 func (r Remedy) placeholders() []string {
 	return placeholder.FindAllString(r.join(strings.Clone, r.commands, shell.Command.String), -1)

@@ -40,7 +40,7 @@ func serversAreGone(t *testing.T, r *record) {
 		o.Down("fra5")
 		a := o.sees("fra1", "enrolled-server-down", "fra5", "survives the failure of 1 more")
 		o.Down("fra4")
-		o.sees("fra1", "enrolled-server-down", "fra4 and fra5", noTolerance).onlyIf(serverIsGone).says("consul revoke NAME")
+		o.sees("fra1", "enrolled-server-down", "fra4 and fra5", noTolerance).onlyIf(serverIsGone).says("consul revoke fra4 && consul revoke fra5")
 		o.run("fra1", a.onlyIf(serverIsGone).command("consul revoke"))
 		a = o.sees("fra1", "enrolled-server-down", "unhealthy: fra4;", noTolerance)
 		o.run("fra1", a.onlyIf(serverIsGone).command("consul revoke"))
