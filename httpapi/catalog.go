@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"slices"
 
@@ -38,9 +39,12 @@ type registrationFields struct {
 	registration
 	catalogRequest
 	Locality catalog.Locality `unknown:"warn"`
-	Service  edge.ServiceFields
-	Check    edge.CheckFields
-	Checks   []edge.CheckFields
+	Service  struct {
+		edge.ServiceFields
+		Name fields.Unused // see catalogService
+	}
+	Check  edge.CheckFields
+	Checks []edge.CheckFields
 
 	// A node that was read from the catalog has these.
 	CreateIndex, ModifyIndex fields.Ignored
@@ -59,13 +63,16 @@ type deregistration struct {
 	Datacenter, Node, ServiceID, CheckID string
 
 	catalogRequest
-	Address fields.Ignored
+	Address                   fields.Ignored
+	TaggedAddresses, NodeMeta fields.Unused // Micronaut sends the node as it has registered it
 }
 
 // catalogService is a service whose weights are optional.
 type catalogService struct {
 	catalog.Service
 	Weights *catalog.Weights
+	// Repeated is the name once more, as consulrs sends it.
+	Repeated string `json:"Name"`
 }
 
 func (s catalogAPI) register(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -87,6 +94,9 @@ func (s catalogAPI) register(w http.ResponseWriter, r *http.Request) (any, error
 			Checks:         body.Checks},
 	}
 	if body.Service != nil {
+		if name := body.Service.Repeated; name != "" && name != body.Service.Name {
+			return nil, edge.DecodeFailed(errors.New(`json: unknown field "Name" in Service; the catalog takes the name from the field "Service"`))
+		}
 		in.Service = &body.Service.Service
 		in.Service.Weights = catalog.DefaultWeights
 		if body.Service.Weights != nil {

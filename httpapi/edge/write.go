@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/internal/fields"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/warning"
 )
 
 // Write declares what a route understands in a request with another method than GET. The server refuses a request that has more,
@@ -24,6 +25,8 @@ type Write struct {
 	// Parameters are those that the handler reads, beside the common ones. Others are ignored unless Strict is set.
 	Parameters []string
 	Strict     bool
+	// Text is a parameter with free text. If a client has not escaped that text, it is lost, and the request still takes effect.
+	Text string
 	// ReadOnly is set if the request changes nothing. Only its body is checked.
 	ReadOnly bool
 }
@@ -36,6 +39,13 @@ func Consuls[T any](unknown fields.Rule) Write { return Write{Body: fields.Of[T]
 
 // Bare declares a write on one of Consul's routes that has no body.
 func Bare() Write { return Consuls[NoBody](fields.Warn) }
+
+// WithText is like Bare, for a route whose only further parameter has free text.
+func WithText(parameter string) Write {
+	w := Bare()
+	w.Text = parameter
+	return w
+}
 
 // Own declares a write on a route that Consul lacks, with a body of type T.
 func Own[T any](unknown fields.Rule, parameters ...string) Write {
@@ -92,7 +102,7 @@ func (rt Route) CheckWrite(h http.Header, r *http.Request) error {
 	if !ok {
 		return fmt.Errorf("%s %s does not declare what it understands; please report this bug", r.Method, rt.Path)
 	}
-	if err := w.checkParameters(r); err != nil || w.Body == nil {
+	if err := w.checkParameters(h, r); err != nil || w.Body == nil {
 		return err
 	}
 	body, err := Body(r)
@@ -115,16 +125,21 @@ func (rt Route) CheckWrite(h http.Header, r *http.Request) error {
 // commonParameters are accepted on every route, because clients add them to all requests.
 var commonParameters = []string{"dc", "datacenter", "token", "pretty", "ns", "partition", "stale", "consistent", "wait", "relay-factor"}
 
-func (w Write) checkParameters(r *http.Request) error {
+func (w Write) checkParameters(h http.Header, r *http.Request) error {
 	if w.ReadOnly {
 		return nil
 	}
+	inText, lost := false, false // a raw "&" continues the text in the next pair
 	for pair := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		rawName, rawValue, _ := strings.Cut(pair, "=")
 		name, badName := url.QueryUnescape(rawName)
 		value, badValue := url.QueryUnescape(rawValue)
+		malformed := badName != nil || badValue != nil || strings.Contains(pair, ";")
+		inText = inText || (w.Text != "" && name == w.Text)
 		switch {
-		case badName != nil || badValue != nil || strings.Contains(pair, ";"): // the message omits the pair, which may have a token
+		case malformed && inText && !hidesLimit(pair):
+			lost = true
+		case malformed: // the message omits the pair, which may have a token
 			return BadRequest(`Invalid query string: separate parameters with "&", and write ";" as %3B and "%" as %25`)
 		case w.Strict && slices.Contains(w.Parameters, name) && Parameter(r, name) != value:
 			return BadRequest(fmt.Sprintf("Invalid query parameter: %q - it is repeated with another value, but can have only one", name))
@@ -137,7 +152,20 @@ func (w Write) checkParameters(r *http.Request) error {
 			return BadRequest(fmt.Sprintf("Invalid query parameter: %.64q - %s", name, w.hint(name)))
 		}
 	}
+	if lost {
+		var warnings warning.List
+		warnings.Addf(`ignored text of the parameter %s that is not escaped: write ";" as %%3B, "&" as %%26 and "%%" as %%25`, w.Text)
+		warnings.AddTo(h)
+	}
 	return nil
+}
+
+// hidesLimit reports whether a malformed pair may have been meant to select a token or a tenant, or to ask for a dry run.
+func hidesLimit(pair string) bool {
+	return slices.ContainsFunc(strings.Split(pair, ";"), func(part string) bool {
+		name, _, hasValue := strings.Cut(part, "=")
+		return fields.MeansDryRun(name) || (hasValue && slices.Contains([]string{"token", "ns", "partition"}, name))
+	})
 }
 
 // hint tells the sender of an unknown parameter what to send.

@@ -39,6 +39,14 @@ type intentionFields struct {
 	DefaultAddr, DefaultPort fields.Ignored
 }
 
+// decode reads the intention of a write. It ignores the values of the read-only fields, such as Consul.NET's times without a zone.
+func decode(r *http.Request, i *intention.Intention) error {
+	return edge.Decode(r, &struct {
+		*intention.Intention
+		CreatedAt, UpdatedAt, Hash fields.Ignored
+	}{Intention: i})
+}
+
 type handlers struct {
 	*edge.Base
 	onTrial func(source, destination string, d intention.Decision)
@@ -82,7 +90,7 @@ func (a handlers) apply(r *http.Request, op intention.Op, i intention.Intention)
 func (a handlers) all(w http.ResponseWriter, r *http.Request) (any, error) {
 	if r.Method == http.MethodPost {
 		var i intention.Intention
-		if err := edge.Decode(r, &i); err != nil {
+		if err := decode(r, &i); err != nil {
 			return nil, err
 		}
 		return a.apply(r, intention.Create, i)
@@ -124,7 +132,7 @@ func (a handlers) byID(_ http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		return a.get(r, &rpc.IntentionGetRequest{ID: id})
 	case http.MethodPut:
-		if err := edge.Decode(r, &i); err != nil {
+		if err := decode(r, &i); err != nil {
 			return nil, err
 		}
 		i.ID = id
@@ -149,7 +157,7 @@ func (a handlers) exact(_ http.ResponseWriter, r *http.Request) (any, error) {
 	case http.MethodGet:
 		return a.get(r, &rpc.IntentionGetRequest{Peer: peer, Source: source, Destination: destination})
 	case http.MethodPut:
-		if err := edge.Decode(r, &i); err != nil {
+		if err := decode(r, &i); err != nil {
 			return nil, err
 		}
 		if (i.SourcePeer != "" && i.SourcePeer != peer) || i.SourceSamenessGroup != "" {

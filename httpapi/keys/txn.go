@@ -28,6 +28,8 @@ type serviceOp struct {
 		catalog.Service
 		Weights    *catalog.Weights
 		Datacenter string
+		// CheckOptions is a check, which Vert.x also sends with a deletion.
+		CheckOptions map[string]json.RawMessage
 	}
 }
 
@@ -39,9 +41,10 @@ type txnOp struct {
 	Check   *kv.CheckOp
 }
 
+func deletes(v kv.Verb) bool { return v == kv.Delete || v == kv.DeleteCAS }
+
 // deletesIn returns the datacenter of the node or service that op deletes, if op names one.
 func (op *txnOp) deletesIn() string {
-	deletes := func(v kv.Verb) bool { return v == kv.Delete || v == kv.DeleteCAS }
 	switch {
 	case op.Node != nil && deletes(op.Node.Verb):
 		return op.Node.Node.Datacenter
@@ -65,7 +68,10 @@ type txnFields struct {
 	}
 	Service struct {
 		serviceOp
-		Service edge.ServiceFields
+		Service struct {
+			edge.ServiceFields
+			CheckOptions fields.Unused
+		}
 	}
 	Check struct {
 		kv.CheckOp
@@ -181,6 +187,9 @@ func (s txnAPI) ops(r *http.Request) ([]kv.Op, error) {
 			in.Check.Type = cmp.Or(in.Check.Type, in.Check.Definition.Type())
 		}
 		if in := op.Service; in != nil {
+			if len(in.Service.CheckOptions) > 0 && !deletes(in.Verb) {
+				return nil, edge.BadRequest(fmt.Sprintf(`Operation %d has the unknown field "checkOptions": register a check by an operation of its own`, i))
+			}
 			out := &kv.ServiceOp{Verb: in.Verb, Node: in.Node, Service: in.Service.Service}
 			out.Service.Weights = catalog.DefaultWeights
 			if in.Service.Weights != nil {
