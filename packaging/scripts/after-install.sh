@@ -35,7 +35,10 @@ share_exactly() {
 export upgrade
 if config=$(realpath -e /etc/consul.d); then
 	sh -ec "$share" - "$config"
-	only_root=$(find "$config" -maxdepth 0 -user root ! -perm /022)
+	case $(stat -c '%u %A' "$config") in
+	'0 '?????-??-?) only_root=1 ;; # nobody else may write
+	*) only_root= ;;
+	esac
 	for file in "$config"/*.hcl "$config"/*.json; do
 		if [ -z "$only_root" ]; then
 			share_exactly "$file"
