@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
@@ -201,4 +202,17 @@ func TestListOmitsSwitchWhoseReadFails(t *testing.T) {
 			t.Errorf("with the error %v in dc2, the list is %s, want %s", tt.standby, got, tt.want)
 		}
 	}
+}
+
+// TestFrozenAgentRefusesNobody lets a listing expire in the middle of a request.
+func TestFrozenAgentRefusesNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ls := &newLab(t).h.listings
+		l := harness.Good(ls.of(new(question), acl.Unguarded()))(t)
+		time.Sleep(2 * listingIdle)
+		ls.expire()
+		if err := ls.resize(l, 1); err != nil || ls.crowded() {
+			t.Errorf("resize = %v, and the port is crowded: %t; want neither", err, ls.crowded())
+		}
+	})
 }

@@ -58,9 +58,6 @@ func (ls *listings) of(q *question, who *acl.Principal) (*listing, error) {
 func (ls *listings) resize(l *listing, names int) error {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if ls.all[l.audience] != l { // it was dropped while this reader waited for it
-		return ls.refuse()
-	}
 	if names > l.names && !l.rights.Whole {
 		limit := maxListed
 		if l.names > 0 {
