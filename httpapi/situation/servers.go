@@ -142,7 +142,7 @@ func (s Servers) Conditions(enrolled bool, remote string) (l condition.List) {
 	}
 	down := condition.ServerDown.ForEach(names)
 	if enrolled {
-		down = condition.EnrolledServerDown.With(remote).ForEach(names)
+		down = condition.EnrolledServerDown.With(remote, "NAME").ForEach(names)
 	}
 	const text = "unhealthy: %s; the other servers have a leader, so writes work, "
 	switch spare := s.Voters - len(s.Dead) - (s.Voters/2 + 1); {
@@ -245,7 +245,7 @@ func (r *reportBuilder) findRemovedServers(ctx context.Context, raft *rpc.RaftCo
 	}
 	r.noteAbsent(clients)
 	if slices.Sort(missing); len(missing) > 0 {
-		r.add(Finding{problem: condition.ServerMissing.With(r.remoteName()).ForEach(missing).About(missing...),
+		r.add(Finding{problem: condition.ServerMissing.With(r.remoteName(), "NAME").ForEach(missing).About(missing...),
 			Title: Naming("server", summary.Few(missing), "is missing", "are missing"),
 			Text:  "enrolled, but not in the cluster: " + phrase(missing)})
 	}

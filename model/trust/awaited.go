@@ -34,7 +34,7 @@ func (a *BootstrapWait) Conditions() (l condition.List) {
 		return nil
 	}
 	waiting, missing := strings.Join(a.Waiting, ", "), strings.Join(a.Missing, ", ")
-	l.Add(condition.BootstrapWaits.With(missing, waiting, strconv.Itoa(len(a.Waiting))).ForEach(a.Missing),
+	l.Add(condition.BootstrapWaits.With(missing, waiting, strconv.Itoa(len(a.Waiting)), "NAME").ForEach(a.Missing),
 		"the running servers (%s) have no data, and wait for %s to bootstrap a cluster", waiting, missing)
 	return l
 }
