@@ -39,6 +39,7 @@ type servers struct {
 	// Indexes of the checks and services of "other".
 	checksAt, servicesAt mark
 	refuseNode           error // returned for a write of the node itself
+	hidden               bool  // reads omit the node, as they do for a token without rights
 	calls                []string
 	ended                []string // checks that were written as critical without grace, which ends their sessions
 	committed            func()   // optional; called with mu held after each change of Catalog.Sync
@@ -237,6 +238,9 @@ func (s *servers) register(in *rpc.RegisterRequest) error {
 }
 
 func (s *servers) read(ctx context.Context, method string, in *rpc.NodeRequest, out any) error {
+	if s.hidden {
+		return nil
+	}
 	m := &s.checksAt
 	if method == rpc.CatalogNode.Name {
 		m = &s.servicesAt

@@ -38,6 +38,7 @@ type Syncer struct {
 	// goroutine accesses it.
 	nameTaken  atomic.Bool
 	nameLogged time.Time
+	sight      nodeSight // only the run goroutine accesses it
 }
 
 func newSyncer(cfg Config, deps Deps) *Syncer {
@@ -108,6 +109,10 @@ func (s *Syncer) run(ctx context.Context) {
 			continue
 		}
 		failures = 0
+		if s.sight == nodeWritten {
+			s.sight = nodeReread
+			s.Now()
+		}
 		switch {
 		case p.denied():
 			denials++
@@ -246,6 +251,7 @@ func (s *Syncer) compare(ctx context.Context) error {
 	if s.isOtherNode(node.Node) { // the other agent has taken the name back
 		return errNameTaken
 	}
+	s.sight.read(node.Node)
 	s.state.compare(node.Node, node.Services, checks.Checks)
 	return nil
 }

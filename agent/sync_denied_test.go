@@ -97,3 +97,36 @@ func TestRefusedRequestLeavesTheServiceAlone(t *testing.T) {
 		want(t, "catalog", s.holds(), "service web", "check service:web=passing")
 	})
 }
+
+// TestDeregistrationOutlastsDownPolicy deregisters a service while the servers restart without their primary datacenter. They then
+// deny writes, and their reads omit the node without an error.
+func TestDeregistrationOutlastsDownPolicy(t *testing.T) {
+	for name, readsLag := range map[string]bool{"between two passes": false, "between a read and a write": true} {
+		t.Run("the outage ends "+name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newServers()
+				l := open(t, s, testConfig())
+				l.service(`{"Name":"web"}`)
+				outage := func(denial error, hidden bool) {
+					s.mu.Lock()
+					defer s.mu.Unlock()
+					s.deny["token:"], s.refuseNode, s.hidden = denial, denial, hidden
+					s.committed = func() { s.hidden = false }
+				}
+				s.fail(fault.NoLeader)
+				if err := l.DeregisterService(t.Context(), "web"); err != nil {
+					t.Fatal(err)
+				}
+				outage(fault.Because(fault.DownPolicy, fault.Newf(fault.Denied, "Permission denied")), true)
+				s.fail(nil)
+				time.Sleep(10 * time.Second)
+				outage(nil, readsLag)
+				time.Sleep(3 * time.Second)
+				want(t, "catalog", s.holds())
+				s.take()
+				time.Sleep(5 * time.Minute)
+				want(t, "later writes", s.take())
+			})
+		})
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"consul.internal/acl"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 )
@@ -45,4 +46,33 @@ func (s *Syncer) watchNode(ctx context.Context) {
 // It decides from the metadata, which is missing from a deleted node that the leader has restored.
 func isAgentsNode(n *catalog.Node) bool {
 	return n != nil && n.Meta[catalog.VersionMetaKey] != ""
+}
+
+// nodeSight tracks whether the last comparison may have been blind. A server that cannot check the agent token omits the node from its
+// reads without an error, so the comparison finds nothing to deregister. It is repeated once the servers accept a write of the node.
+type nodeSight int
+
+const (
+	nodeSeen nodeSight = iota
+	nodeUnseen
+	nodeWritten // another comparison is due
+	nodeReread  // no further one follows, even if the node stays unseen
+)
+
+// read notes the node that a comparison has found, which may be nil.
+func (s *nodeSight) read(node *catalog.Node) {
+	if node != nil {
+		*s = nodeSeen
+	} else if *s == nodeSeen {
+		*s = nodeUnseen
+	}
+}
+
+// wrote notes the result of a write of the node. A denial by the down policy counts for the pass, which is then retried soon.
+func (s *nodeSight) wrote(err error, p *pass) {
+	if acl.DeniedByDownPolicy(err) {
+		*s, p.outcome[nodeKey] = nodeUnseen, err
+	} else if err == nil && *s == nodeUnseen {
+		*s = nodeWritten
+	}
 }

@@ -221,6 +221,9 @@ func (e *RefusedError) Error() string { return e.Err.Error() }
 
 func (e *RefusedError) Unwrap() error { return e.Err }
 
+// nodeKey is the key of the node's own result in pass.outcome.
+const nodeKey = "node"
+
 // serviceKey and checkKey return the keys of the results in pass.outcome.
 func serviceKey(id string) string { return "service " + id }
 func checkKey(id string) string   { return "check " + id }

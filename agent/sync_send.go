@@ -22,6 +22,9 @@ func (s *Syncer) write(ctx context.Context, jobs []*job, p *pass) (progress bool
 			s.log(e, j)
 			s.state.done(j, e != nil)
 			progress = progress || e == nil
+			if j.node != nil && !j.skipNodeInfo {
+				s.sight.wrote(e, p)
+			}
 			for _, key := range j.keys() {
 				p.outcome[key] = e
 			}
