@@ -24,6 +24,7 @@
 //	stopped     exists while this server waits for the servers of a later history (stopped.go)
 //	paused      exists while this server waits for an operator to choose a history (stopped.go)
 //	dismissed   the servers with another history that an operator has removed (stopped.go)
+//	salvaged    exists while DNS answers come from damaged data that await their repair (repair.go)
 //	wal/        the log segments (hashicorp/raft-wal) and their meta file
 //	snapshots/  one file per snapshot
 //	peers.json  written by Recovery or an operator to replace the server list; used once (peers_look.go)

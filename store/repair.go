@@ -29,6 +29,8 @@ const (
 	demoteTimeout = 5 * time.Second
 	// demoteWarnInterval is how often a stalled repair logs what it is waiting for.
 	demoteWarnInterval = time.Minute
+	// salvagedFile is empty. It exists from serveSalvaged until the damaged data are deleted.
+	salvagedFile = "salvaged"
 )
 
 // repair starts repairing a server whose data is corrupt. A lone server cannot repair itself, so the
@@ -45,6 +47,9 @@ func (s *Store) repair(f raftDeps, damage error) error {
 	}
 	s.logger.Error("the raft data of this server are damaged. "+
 		"It gives up its vote, deletes them and copies the state from the other servers", zap.Error(damage))
+	if s.raftFile(salvagedFile) != "" {
+		s.state.ReleaseFeed()
+	}
 	s.tasks.Go(func() {
 		if err := s.refetch(f, m.ClusterID); err != nil && s.ctx.Err() == nil {
 			s.fail(errors.Join(damage, err))
@@ -71,7 +76,7 @@ func (s *Store) refetch(f raftDeps, cluster string) error {
 		s.logger.Warn("could not close the damaged raft log; the repair goes on and deletes it",
 			zap.String("directory", s.disk.dir), zap.Error(err))
 	}
-	applied, err := s.resignVote(cluster, "this server's data are damaged", sync.OnceFunc(s.state.ReleaseFeed))
+	applied, err := s.resignVote(cluster, "this server's data are damaged", sync.OnceFunc(s.serveSalvaged))
 	if err != nil {
 		return err
 	}
@@ -87,6 +92,16 @@ func (s *Store) refetch(f raftDeps, cluster string) error {
 		return n.stop() // Close ran before raft was started
 	}
 	return nil
+}
+
+// serveSalvaged gives the views what could be read of the damaged data. After a restart they get it at once, because the server has
+// already answered from it (G2).
+func (s *Store) serveSalvaged() {
+	if err := durable.WriteFile(filepath.Join(s.disk.dir, salvagedFile), nil); err != nil {
+		s.logger.Warn("could not note that DNS answers come from the damaged raft data; after a restart they begin a few seconds late",
+			zap.String("directory", s.disk.dir), zap.Error(err))
+	}
+	s.state.ReleaseFeed()
 }
 
 // resignVote asks the leader to demote this server to a non-voter, retrying until the leader agrees.
