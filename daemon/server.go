@@ -115,7 +115,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 			Suspects:  pool.Suspects(), Silent: d.store.SilentFollowers, Unresponsive: pool.Unresponsive, AskToSync: pool.AskToSync,
 			PoolStarted: opened, ForgetAfter: s.Gossip.ReconnectTimeout, Log: log,
 			KeepSessions: cfg.SessionGrace > 0, Servers: d.pools.LiveServers, Unsynced: pool.Unsynced, GossipPort: s.Ports.SerfLAN,
-			Stays: pool.Stays, RestartSeen: d.pools.RestartSeen,
+			Stays: pool.Stays, RestartSeen: d.pools.RestartSeen, Restored: d.store.State().Restored,
 		}
 		if d.keeper != nil {
 			r.Returning = d.keeper.IsReturning

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -89,6 +90,8 @@ type Reconciler struct {
 	Cluster Cluster
 	// ClusterID returns this server's raft cluster ID.
 	ClusterID func() string
+	// Restored returns state.State.Restored.
+	Restored func() uint64
 	// PoolStarted is when this server joined the pool.
 	PoolStarted time.Time
 	// ForgetAfter is how long a registered member that the pool has never seen stays in the
@@ -102,6 +105,8 @@ type Reconciler struct {
 	probing map[string]bool // suspects that are being probed
 	recheck map[string]bool // members to check again after retryPause
 	seen    map[string]bool // names of all members ever seen in the pool
+
+	reconciledRestore atomic.Uint64 // the result of Restored before the last reconciliation without an error
 
 	// mayBeFormer holds the names of all live members; see mayBeFormerName.
 	mayBeFormer map[string]bool
@@ -165,7 +170,7 @@ func (r *Reconciler) needsRecheck() bool {
 // Reconcile updates the catalog for the nodes that left the pool, and for each member. An
 // error with one member does not delay the others; the first error is returned.
 func (r *Reconciler) Reconcile(ctx context.Context) error {
-	members := r.Members()
+	members, restored := r.Members(), r.Restored()
 	r.noteNames(members)
 	absent, first := r.reap(ctx, members)
 	note := func(err error) {
@@ -233,6 +238,9 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 	probing := maps.Clone(r.probing)
 	r.mu.Unlock()
 	r.pings.endPass(probing)
+	if first == nil {
+		r.reconciledRestore.Store(restored)
+	}
 	return first
 }
 

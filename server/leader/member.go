@@ -130,6 +130,8 @@ func (r *Reconciler) alive(ctx context.Context, m Member, certain bool) error {
 		// Retry soon: only a node with the serfHealth check registered below is removed, and the agent's writes fail until the old
 		// node is gone.
 		r.recheckSoon(m.Name)
+	case namesake && !doubtful && r.isRestoredSelf(m, node, check):
+		return r.updateID(ctx, m, node)
 	case namesake:
 		if err := r.removeNamesake(ctx, m, node); err != nil {
 			return err

@@ -52,6 +52,7 @@ func Reconciler(r *leader.Reconciler) *leader.Reconciler {
 		Silent:       func(time.Duration) []string { return nil },
 		Servers:      func() map[string]rpc.Caller { return nil },
 		Cluster:      noRaft{},
+		Restored:     func() uint64 { return 0 },
 		ClusterID:    func() string { return "" },
 	})
 }

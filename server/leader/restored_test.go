@@ -1,0 +1,58 @@
+package leader_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+	"consul.internal/server/leader"
+	"consul.internal/test/harness"
+	"consul.internal/test/servertest"
+	"consul.internal/test/stubs"
+)
+
+// TestOnlyRestoredSelfKeepsServices gives a member another ID than its node has.
+func TestOnlyRestoredSelfKeepsServices(t *testing.T) {
+	const formerID, id = "aaaaaaaa-0000-0000-0000-000000000001", "aaaaaaaa-0000-0000-0000-000000000002"
+	for name, c := range map[string]struct {
+		restored         uint64
+		address          string
+		health           catalog.Status
+		reconciled, kept bool
+	}{
+		"after a restore":          {1000, "10.0.0.1", catalog.Passing, false, true},
+		"without a restore":        {0, "10.0.0.1", catalog.Passing, false, false},
+		"newer than the restore":   {1, "10.0.0.1", catalog.Passing, false, false},
+		"long after the restore":   {1000, "10.0.0.1", catalog.Passing, true, false},
+		"at another address":       {1000, "10.0.0.2", catalog.Passing, false, false},
+		"critical in the snapshot": {1000, "10.0.0.1", catalog.Critical, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, st := servertest.Open(t, true, 20*time.Second)
+				servertest.Do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{
+					Node: &catalog.Node{ID: formerID, Name: "n", Address: c.address}, Service: &catalog.Service{Name: "web"},
+					Checks: []*catalog.Check{{CheckID: catalog.SerfHealth, Status: c.health}},
+				}})
+				member := leader.Member{ID: formerID, Name: "n", Address: "10.0.0.1"}
+				r := stubs.Reconciler(&leader.Reconciler{
+					Caller: s, PoolStarted: time.Now(), Log: zap.NewNop(), Restored: func() uint64 { return c.restored },
+					Members: func() []leader.Member { return []leader.Member{member} },
+				})
+				if c.reconciled {
+					harness.Must(t, r.Reconcile(t.Context()))
+				}
+				member.ID = id
+				harness.Must(t, r.Reconcile(t.Context()))
+				node, found := st.State().Node("n")
+				if kept := st.State().HasService("web"); !found || node.ID != id || kept != c.kept {
+					t.Errorf("got the node %+v and web=%t, want the new ID and web=%t", node, kept, c.kept)
+				}
+			})
+		})
+	}
+}
