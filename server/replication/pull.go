@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"go.uber.org/zap"
@@ -26,9 +27,13 @@ const (
 	upgradeInterval = 5 * time.Second
 )
 
-// puller replicates from one primary, until a promotion or the loss of leadership. Only pullEntries uses its fields.
+// puller replicates from one primary, until a promotion or the loss of leadership.
 type puller struct {
 	*Replicator
+	// needed ends the pause of a kind after a failure, because objects of another kind link to it. It is nil during a promotion.
+	needed map[promotion.Kind]chan struct{}
+
+	// Only pullEntries uses the fields below.
 	partial bool // the last reply came through a server that does not support traffic policies
 	skipped bool // the last pull skipped traffic policies, because a local server does not support them
 	// zones, if non-nil, delays the replication of DNS zones and TSIG keys until the primary has a zone. This saves two blocking
@@ -48,6 +53,7 @@ func (s *Replicator) Replicate(ctx context.Context) {
 	wg.Go(func() { s.source.watch(ctx) })
 	hasZones, primaryHasZones := s.deps.Zones.HasZones(), make(chan struct{})
 	p := &puller{Replicator: s, zones: primaryHasZones}
+	p.needed = map[promotion.Kind]chan struct{}{promotion.Policy: make(chan struct{}, 1), promotion.Role: make(chan struct{}, 1)}
 	for _, k := range s.copied() {
 		wg.Go(func() {
 			if k.awaitsZone && !hasZones {
@@ -126,15 +132,22 @@ func (s *puller) replicate(ctx context.Context, k kind) {
 		} else if errors.Is(err, fault.NoRoute) || errors.Is(err, fault.NoLeader) || errors.Is(err, errMissingLinks) {
 			pause = min(pause, retryAway)
 		}
-		s.pauseWith(ctx, token, sleep.Jitter(pause))
+		s.pauseWith(ctx, k.id, token, sleep.Jitter(pause))
 	}
 }
 
-// pauseWith waits for d, or until the replication token changes. The primary may have refused the old token, and revocations
-// must not wait for the rest of the pause.
-func (s *Replicator) pauseWith(ctx context.Context, token string, d time.Duration) {
+// pauseWith waits for d, until the kind is needed, or until the replication token changes. The primary may have refused the old
+// token, and revocations must not wait for the rest of the pause.
+func (s *puller) pauseWith(ctx context.Context, id promotion.Kind, token string, d time.Duration) {
 	const look = time.Second
-	for ; d > 0 && sleep.For(ctx, min(d, look)); d -= look {
+	for ; d > 0; d -= look {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.needed[id]:
+			return
+		case <-time.After(min(d, look)):
+		}
 		if s.agentReplicationToken() != token {
 			return
 		}

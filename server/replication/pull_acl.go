@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
@@ -129,7 +130,7 @@ func (s *puller) pullRoles(ctx context.Context, index uint64) (uint64, error) {
 		func(a, b *acl.Role) bool { return string(a.Hash) == string(b.Hash) })
 	put = freeNames(have, put, func(r *acl.Role) string { return r.ID }, func(r *acl.Role) *string { return &r.Name },
 		func(r *acl.Role) *acl.Role { c := *r; c.Hash = nil; return &c })
-	put, postponed := awaitLinks(ctx, s, put, func(now state.ACLs, r *acl.Role) (missing, stored bool) {
+	put, postponed := awaitLinks(ctx, s, promotion.Role, put, func(now state.ACLs, r *acl.Role) (missing, stored bool) {
 		return hasMissingLink(now, r.Policies, nil), now.FindRole(r.ID) != nil
 	})
 	err = writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Role, gone []string) {
@@ -159,7 +160,7 @@ func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
 	_, have := s.acls().Tokens()
 	put, gone := diff(global(have), want, func(t *acl.Token) string { return t.AccessorID },
 		func(a, b *acl.Token) bool { return string(a.Hash) == string(b.Hash) && a.SecretID == b.SecretID })
-	put, postponed := awaitLinks(ctx, s, put, func(now state.ACLs, t *acl.Token) (missing, stored bool) {
+	put, postponed := awaitLinks(ctx, s, promotion.Token, put, func(now state.ACLs, t *acl.Token) (missing, stored bool) {
 		return hasMissingLink(now, t.Policies, t.Roles), now.Token(t.AccessorID) != nil
 	})
 	err = writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Token, gone []string) {
@@ -174,11 +175,13 @@ const linkWait = time.Second
 var errMissingLinks = fault.Newf(fault.Unavailable,
 	`new tokens or roles are not copied until their policies and roles have arrived: see "consul federation status"`)
 
-// awaitLinks waits up to linkWait for the policies and roles that the objects link to, and returns the objects to write.
+// awaitLinks waits up to linkWait for the policies and roles that the objects link to, and returns the objects to write. The primary
+// has just answered, so it also ends the pauses of those kinds.
 //
 // A token without its policies would get NXDOMAIN for every name. A new object with a missing link is therefore left out, and the error
 // is errMissingLinks. A change of a stored object is never left out, because it may take rights away (G12).
-func awaitLinks[T any](ctx context.Context, s *puller, put []T, examine func(state.ACLs, T) (missing, stored bool)) ([]T, error) {
+func awaitLinks[T any](ctx context.Context, s *puller, id promotion.Kind, put []T,
+	examine func(state.ACLs, T) (missing, stored bool)) ([]T, error) {
 	ctx, cancel := context.WithTimeout(ctx, linkWait)
 	defer cancel()
 	for {
@@ -189,6 +192,11 @@ func awaitLinks[T any](ctx context.Context, s *puller, put []T, examine func(sta
 			complete = complete && !missing
 			return stored || !missing
 		})
+		if !complete {
+			for _, linked := range s.kindOf(id).refersTo {
+				notify.Signal(s.needed[linked])
+			}
+		}
 		switch {
 		case !complete && ws.WatchCtx(ctx) == nil:
 		case len(due) < len(put):

@@ -2,6 +2,7 @@ package replication_test
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -120,5 +121,20 @@ func TestTokenAwaitsItsPolicy(t *testing.T) {
 		want(early, false, 7*time.Second)
 		link.Down.Store(false)
 		want(late, true, time.Minute)
+
+		// The replication of policies pauses after its failures, while a stored token exchanges its only policy for a new one.
+		for n := range 5 {
+			link.Down.Store(true)
+			time.Sleep(2 * time.Minute)
+			link.Down.Store(false)
+			changed := *late
+			changed.Policies = []acl.Link{{ID: servertest.Policy(t, primary, fmt.Sprint("next", n), `node_prefix "" { policy = "read" }`).ID}}
+			servertest.Do(t, primary, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: root, Set: changed, Update: true})
+			time.Sleep(1100 * time.Millisecond)
+			now := st.State().ACLs(nil)
+			if got := now.Token(late.AccessorID).Policies; len(got) != 1 || got[0].ID != changed.Policies[0].ID || now.FindPolicy(got[0].ID) == nil {
+				t.Fatalf("the copy of the token links to %v, want %v and a copy of that policy", got, changed.Policies)
+			}
+		}
 	})
 }
