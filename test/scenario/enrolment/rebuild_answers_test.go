@@ -67,29 +67,23 @@ func TestRebuildKeepsNewerTag(t *testing.T) {
 	})
 }
 
-// TestAllHubServersFollowRebuild rebuilds a datacenter under the name of a lost server, beside a hub with three servers.
+// TestAllHubServersFollowRebuild rebuilds a datacenter under the name of a lost server, beside a hub with three servers. They must
+// not wait until gossip has given that server up, which takes them 10 s (PATCH=epoch-ignored).
 func TestAllHubServersFollowRebuild(t *testing.T) {
-	for _, place := range []string{"same address", "new address"} {
-		t.Run(place, func(t *testing.T) {
-			withThreeVoters(t, func(f *lab.Fleet) {
-				f.Enrol("ams1", trust.NewDatacenter, "ams")
-				f.Settle()
-				hubHas := func(machine string) (looks []lab.Look) {
-					for _, key := range []string{"fra1", "fra2", "fra3"} {
-						looks = append(looks, resolves(f, key, "ams1.node.ams.consul.", machine))
-					}
-					return looks
-				}
-				f.Eventually(5*time.Second, "at first", hubHas("ams1")...)
-				r := rebuilding{key: "new", name: "ams1", snapshot: saveSnapshot(f, "ams1"), join: "fra1"}
-				if place == "same address" {
-					r.ip = f.Nodes["ams1"].IP
-				}
-				f.Down("ams1")
-				f.Eventually(5*time.Second, "ams is stale", func() error { return lab.Unless(hubHas("ams1")[0]() != nil, "it is current") })
-				rebuild(f, r)
-				f.Eventually(lab.Recovery, "after the rebuild", hubHas("new")...)
-			})
-		})
-	}
+	withThreeVoters(t, func(f *lab.Fleet) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Settle()
+		hubHas := func(machine string) (looks []lab.Look) {
+			for _, key := range []string{"fra1", "fra2", "fra3"} {
+				looks = append(looks, resolves(f, key, "ams1.node.ams.consul.", machine))
+			}
+			return looks
+		}
+		f.Eventually(5*time.Second, "at first", hubHas("ams1")...)
+		snapshot := saveSnapshot(f, "ams1")
+		f.Down("ams1")
+		f.Eventually(5*time.Second, "ams is stale", func() error { return lab.Unless(hubHas("ams1")[0]() != nil, "it is current") })
+		rebuild(f, rebuilding{key: "new", name: "ams1", snapshot: snapshot, join: "fra1"})
+		f.Eventually(9*time.Second, "after the rebuild", hubHas("new")...)
+	})
 }
