@@ -46,7 +46,7 @@ func (w *world) arguments(m *machine) []string {
 		args = append(args, "-hcl", shortLog)
 	}
 	if !m.Server {
-		args = append(args, "-hcl", fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, jobAddress(m), model.CheckTTL))
+		args = append(args, "-hcl", fmt.Sprintf(`services { name = "job", address = "%s", check { id = "job", ttl = "%s" } }`, m.Checked, model.CheckTTL))
 	}
 	return append(args, w.listedArgument(m), "-hcl", w.namer(m.DC).visitorSettings(), "-hcl", fmt.Sprintf(`
 		services { name = %q, address = "%s" }
@@ -123,7 +123,7 @@ func (w *world) open(m *machine, settings *configs.Settings, move *daemon.Move) 
 	m.host.Up()
 	m.host.Thaw()
 	opts := daemon.Options{
-		Logger: w.agentLog(m), Network: m.host, Host: m.system(), Move: move, WallClock: m.wallClock,
+		Logger: w.agentLog(m), Network: dialRecorder{m.host, w, m.index}, Host: m.system(), Move: move, WallClock: m.wallClock,
 		Clock: func(time.Time) time.Duration { return time.Duration(m.slept.Load()) },
 	}
 	opened, err := lab.Open(w.t.Context(), settings, opts, func() (*configs.Settings, error) { return w.load(m) })

@@ -16,11 +16,12 @@ import (
 	"github.com/miekg/dns"
 )
 
-// The mean pauses of an agent's three askers. Each regular name is asked for every two to three seconds.
+// The mean pauses of an agent's askers. Each regular name is asked for every two to three seconds.
 const (
 	regularPause   = 120 * time.Millisecond
 	rarePause      = time.Second
 	executionPause = 2 * time.Second
+	reversePause   = 2 * time.Second
 )
 
 // startAskers asks every agent for names until ctx is done.
@@ -30,10 +31,15 @@ func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 		regular, turn := append(n.regular(), n.visitors()...), m.index
 		w.every(ctx, wg, regularPause, func(*rand.Rand) {
 			turn++
-			w.ask(ctx, m, regular[turn%len(regular)])
+			w.ask(ctx, wg, m, regular[turn%len(regular)])
 		})
-		w.every(ctx, wg, rarePause, func(r *rand.Rand) { w.ask(ctx, m, n.rare(r, int(w.newNames.Load()))) })
-		w.every(ctx, wg, executionPause, func(r *rand.Rand) { w.ask(ctx, m, n.execution(r, int(w.newNames.Load()))) })
+		w.every(ctx, wg, rarePause, func(r *rand.Rand) { w.ask(ctx, wg, m, n.rare(r, int(w.newNames.Load()))) })
+		w.every(ctx, wg, executionPause, func(r *rand.Rand) { w.ask(ctx, wg, m, n.execution(r, int(w.newNames.Load()))) })
+		w.repeat(ctx, wg, w.generator(reverseStream, m.index), reversePause, func(r *rand.Rand) {
+			if name := w.reverseName(r, m.DC); name != nil {
+				w.ask(ctx, wg, m, name)
+			}
+		})
 		// This asker draws nothing from w.random, so that the saved plans keep their course.
 		wg.Go(func() {
 			for check := w.stateChecker(ctx, m); w.rest(ctx, statePause); {
@@ -64,6 +70,9 @@ const (
 	readerStream
 	listStream
 	steeredReaderStream
+	swapStream
+	prefixStream
+	reverseStream
 )
 
 // generator returns the nth generator of a workload. It draws nothing from w.random, so that a new workload leaves the draws of saved
@@ -85,14 +94,26 @@ func between(random *rand.Rand, least, most time.Duration) time.Duration {
 	return least + time.Duration(random.Int64N(int64(most-least)))
 }
 
-// ask records an agent's answer for a name, unless the agent is stopped or gets another token meanwhile.
-func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
+// ask records an agent's answer for a name. After a SERVFAIL it asks once more, at the time by which R3 promises an answer.
+func (w *world) ask(ctx context.Context, wg *sync.WaitGroup, m *machine, name *model.Name) {
+	again := w.now() + model.SecondLookup
+	if failed := w.askOnce(ctx, m, name); failed && !name.HTTP {
+		wg.Go(func() {
+			if w.rest(ctx, again-w.now()) {
+				w.askOnce(ctx, m, name)
+			}
+		})
+	}
+}
+
+// askOnce records one answer, unless the agent is stopped or gets another token meanwhile.
+func (w *world) askOnce(ctx context.Context, m *machine, name *model.Name) (failed bool) {
 	w.mu.Lock()
 	agent, frozen, token := m.agent, m.frozen, m.token
 	judged := agent != nil && !frozen && w.judges(m, name)
 	w.mu.Unlock()
 	if !judged {
-		return
+		return false
 	}
 	a := model.Answer{Agent: m.index, Name: name, Asked: w.now()}
 	var err error
@@ -114,6 +135,7 @@ func (w *world) ask(ctx context.Context, m *machine, name *model.Name) {
 	default:
 		w.record.Answers = append(w.record.Answers, a)
 	}
+	return a.Failed
 }
 
 func invalidReply(m *machine, a *model.Answer, err error) string {
@@ -132,6 +154,8 @@ func dig(agent *Agent, a *model.Answer) error {
 	kind := dns.TypeA
 	if a.Name.SRV {
 		kind = dns.TypeSRV
+	} else if a.Name.IsReverse() {
+		kind = dns.TypePTR
 	}
 	m := new(dns.Msg).SetQuestion(a.Name.Text, kind).SetEdns0(dns.DefaultMsgSize, false)
 	if from := a.Name.Client; from.IsValid() {
@@ -157,8 +181,11 @@ func dig(agent *Agent, a *model.Answer) error {
 			a.Status += fmt.Sprintf(" (%d %s)", e.InfoCode, e.ExtraText)
 		}
 	}
-	if a.Name.SRV {
+	switch kind {
+	case dns.TypeSRV:
 		return readSRV(&reply, a)
+	case dns.TypePTR:
+		return readPTR(&reply, a)
 	}
 	for _, rr := range reply.Answer {
 		record, ok := rr.(*dns.A)

@@ -34,6 +34,8 @@ type Counts struct {
 	Rules    map[model.Rule]int // answers of which a rule demanded something
 	// Exempted counts the answers and checks that have used an exemption.
 	Exempted map[model.Exemption]int
+	// ExemptedRuns counts the runs that have used it.
+	ExemptedRuns map[model.Exemption]int
 }
 
 func (w *world) count(table *map[string]int, key string) {
@@ -64,6 +66,7 @@ func (w *world) countRare(e zapcore.Entry) error {
 func (c *Counts) Add(o Counts) {
 	c.Seeds += o.Seeds
 	c.Time += o.Time
+	c.ExemptedRuns = sum(c.ExemptedRuns, o.ExemptedRuns)
 	c.Steps, c.Faults, c.Commands = sum(c.Steps, o.Steps), sum(c.Faults, o.Faults), sum(c.Commands, o.Commands)
 	c.Outside, c.Exempted = sum(c.Outside, o.Outside), sum(c.Exempted, o.Exempted)
 	c.Writes, c.Rare, c.Forms, c.Rules = sum(c.Writes, o.Writes), sum(c.Rare, o.Rare), sum(c.Forms, o.Forms), sum(c.Rules, o.Rules)
@@ -94,7 +97,7 @@ func (c Counts) Unreached() (missing []string) {
 	for _, e := range []model.Exemption{model.Undone, model.PartlyUndone, model.LostWrite, model.SavedWrite} {
 		want(string(e), c.Exempted[e])
 	}
-	for _, branch := range []string{rareRepair, rareRefused, rareRepeated, rareRaceLost, rareGaveWay} {
+	for _, branch := range []string{rareRepair, rareRefused, rareRepeated, rareRaceLost, rareGaveWay, rareSwapLost, rareDeletion} {
 		want(branch, c.Rare[branch])
 	}
 	return missing
@@ -104,7 +107,7 @@ func (c Counts) String() string {
 	return fmt.Sprintf("%d seeds, %v of fake time\n", c.Seeds, c.Time.Round(time.Second)) +
 		table("faults", c.Faults) + table("commands", c.Commands) + table("acknowledged writes", c.Writes) + table("rare branches", c.Rare) +
 		table("answers of other name servers", c.Outside) + table("answers", c.Forms) + table("demands on answers", c.Rules) +
-		table("uses of exemptions", c.allExemptions())
+		table("uses of exemptions", c.allExemptions()) + table("runs with an exemption, counted for each", c.ExemptedRuns)
 }
 
 // allExemptions returns Exempted with the exemptions that were never used.

@@ -9,7 +9,7 @@
 // changes a secondary zone (source.go). After each round all faults end, and settle.go checks the promises that report.go names.
 //
 // In half of the plans the catalogs change too (workload.go, steering.go), and every agent is asked for every form of name (names.go,
-// askers.go). The run records what is true (truth.go), and package model judges the answers by it.
+// reverse.go, askers.go). The run records what is true (truth.go), and package model judges the answers by it.
 // Half of those plans also read the steered port (proxies.go).
 //
 // In three quarters of the plans the code of "consul init" and "consul enroll" builds the cluster (founding.go). Its servers are then
@@ -25,10 +25,11 @@
 // without a lineage (upgrades.go) try to provoke that.
 //
 // Some writers rename objects and move nodes under running drains (renames.go). Two programs in each datacenter contend for a lock
-// (locks.go, locks_check.go). The states of a datacenter's servers are compared with each other and with a snapshot (states.go).
+// (locks.go, locks_check.go), and others race for a key or block on a prefix (keys.go). The states of a datacenter's servers are compared
+// with each other and with a snapshot (states.go).
 //
 // The agents start through test/lab, as those of the scenarios do. The judge repairs an agent only as the manual tells an operator to
-// (astray.go, rebuilds.go).
+// (astray.go, claims.go, rebuilds.go).
 //
 // DrawShort starts close to a rare event instead (plan_short.go), and Shrink removes the steps that a failure does not need. Package
 // test/simrun runs a plan under the overlay of test/replay, which also fixes the order of goroutines and the agents' own random numbers.

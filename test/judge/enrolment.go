@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"consul.internal/agent/identity"
@@ -40,8 +38,8 @@ type enrolment struct {
 	before    map[*machine]*trust.Identity // at the beginning of the round
 	// These are set if the round has an acknowledged replacement. The mutex of the world guards them.
 	rootReplaced, tokensReplaced bool
-	rekeyedIn                    int  // the last round with a command that replaces gossip keys
-	rootOrdered                  bool // the round has tried to replace the root
+	rekeyedIn                    int // the last round with a command that replaces gossip keys
+	orders                       orders
 }
 
 // extra is a client agent, or the only server of a site, that enrols during the run. Its DC is the datacenter that has invited it.
@@ -86,6 +84,9 @@ func (w *world) newExtra(role trust.Role, neighbour *machine) *extra {
 	name := fmt.Sprintf("%s-x%d", neighbour.DC, len(w.enrolment.extras)+1)
 	x := &extra{machine: w.newAside(name, neighbour), role: role, key: w.newKey(), invitedIn: w.rounds}
 	x.Server = role.FoundsSite()
+	if x.Server {
+		w.changesServers(x.site())
+	}
 	w.enrolment.extras = append(w.enrolment.extras, x)
 	return x
 }
@@ -184,6 +185,15 @@ func revocationOf(x *extra) call {
 	return put(mayEnrol, "/v1/enrolment/revoke", object{"Node": x.Name})
 }
 
+// noteRevocation notes that the operator is about to revoke an extra machine or site.
+func (w *world) noteRevocation(x *extra) {
+	x.revokedIn = w.rounds
+	w.noteRekeying()
+	if x.Server {
+		w.change(func() { w.enrolment.orders.revokedSites++ })
+	}
+}
+
 // revoke revokes an extra machine or site, which keeps running.
 func (w *world) revoke() {
 	valid := slices.DeleteFunc(w.runningExtras(), func(x *extra) bool { return x.revokedIn > 0 })
@@ -191,8 +201,7 @@ func (w *world) revoke() {
 		return
 	}
 	x := pick(w.random, valid)
-	x.revokedIn = w.rounds
-	w.noteRekeying()
+	w.noteRevocation(x)
 	at := w.anyRunning(x.DC)
 	w.note("        %s is stolen", x)
 	w.commands.Go(func() {
@@ -220,49 +229,13 @@ func (w *world) cancelInvitation() {
 // replaceRoot also replaces the tokens of the machines in every second round, as after a theft.
 func (w *world) replaceRoot() {
 	at, tokens := w.anyRunning(w.anyTrusted()), w.rounds%2 == 0
-	w.change(func() { w.enrolment.rootOrdered = true })
+	w.change(func() { w.enrolment.orders.roots++ })
 	w.noteRekeying()
 	w.commands.Go(func() {
 		if _, err := w.order(w.t.Context(), "tls ca replace", at, put(mayEnrol, "/v1/enrolment/replace-root", object{"Tokens": tokens})); err == nil {
 			w.change(func() { w.enrolment.rootReplaced, w.enrolment.tokensReplaced = true, tokens })
 		}
 	})
-}
-
-// confirmClaims does what "consul status" asks for when a site has changed its servers while it missed the round's new root. It
-// looks once a second, until the result is called.
-func (w *world) confirmClaims() (stop func()) {
-	var ordered bool
-	w.change(func() { ordered = w.enrolment.rootOrdered })
-	machines := w.active()
-	for _, x := range w.runningExtras() {
-		machines = append(machines, x.machine)
-	}
-	ctx, cancel := context.WithCancel(w.t.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for ordered && sleep.For(ctx, time.Second) {
-			for _, m := range machines {
-				w.confirmAt(ctx, m)
-			}
-		}
-	})
-	return func() {
-		cancel()
-		wg.Wait()
-	}
-}
-
-func (w *world) confirmAt(ctx context.Context, m *machine) {
-	agent := w.running(m)
-	if agent == nil {
-		return
-	}
-	claims := agent.Identity().Unconfirmed
-	for _, server := range slices.Sorted(maps.Keys(claims)) {
-		confirm := put(mayEnrol, "/v1/agent/enrolment/confirm", object{"Code": claims[server].Code()})
-		_, _ = w.order(ctx, "confirm", m, confirm) // the next look tries again
-	}
 }
 
 // prepareEnrolment creates the invitations for the next backup. It stops the machines that were revoked before the last round.
@@ -278,7 +251,7 @@ func (w *world) prepareEnrolment() {
 			return err
 		})
 	}
-	w.change(func() { w.enrolment.rootOrdered = false })
+	w.change(func() { w.enrolment.orders = orders{} })
 	w.enrolment.before, w.enrolment.rootReplaced, w.enrolment.tokensReplaced = map[*machine]*trust.Identity{}, false, false
 	for _, m := range w.active() {
 		w.enrolment.before[m] = w.identityOf(m)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"consul.internal/model/trust"
 	"consul.internal/test/judge/model"
@@ -21,6 +22,16 @@ func TestExemptions(t *testing.T) {
 	either := func(inside bool, in, out string) string { return map[bool]string{true: in, false: out}[inside] }
 	name := &model.Name{Targets: []model.Target{{DC: dc2}}}
 	accepts := map[model.Exemption]func(w *world, inside bool) bool{
+		model.Confirmation: func(w *world, inside bool) bool {
+			server := trust.Claims{Servers: map[string]*trust.Machine{"s": {Site: trust.Site{Datacenter: "dc2"}}}}
+			w.enrolment.orders.changedSites = []string{either(inside, "dc2", "dc3")}
+			withoutRoot := w.mayConfirm(server)
+			w.enrolment.orders.roots++
+			if withoutRoot || w.mayConfirm(trust.Claims{Root: "rival"}) || w.mayConfirm(trust.Claims{RevokedSites: map[string]time.Time{"x": {}}}) {
+				t.Error("mayConfirm accepts a claim that no step has caused")
+			}
+			return w.mayConfirm(server)
+		},
 		model.EmptyDatacenter: func(w *world, inside bool) bool {
 			w.empty[dc2], w.empty[dc3] = inside, true
 			return !w.judges(&machine{token: sharedToken}, name)

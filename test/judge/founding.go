@@ -121,6 +121,7 @@ func (w *world) admit(m *machine, repeat func(try func() error)) {
 	if m.Server {
 		role = trust.Server
 		w.takeImages(m.DC)
+		w.changesServers(m.DC.String())
 	}
 	w.admitAs(m, m.DC, object{"Role": role}, repeat)
 }

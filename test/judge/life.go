@@ -92,6 +92,7 @@ func (w *world) addServer(dc model.Datacenter) {
 func (w *world) revoking(m *machine) func() error {
 	at := pick(w.random, w.where(func(s *machine) bool { return s.DC == m.DC && s.Server && s != m && !s.busy }))
 	w.change(func() { m.departing, m.revoked = true, true })
+	w.changesServers(m.DC.String())
 	return func() error {
 		_, err := w.order(w.t.Context(), "revoke a server", at, put(mayEnrol, "/v1/enrolment/revoke", object{"Node": m.node}))
 		return err

@@ -117,7 +117,7 @@ func (c *contender) turn(ctx context.Context) {
 	c.acquire(ctx)
 	_, stored := c.stateOf(c.dc).Sessions().Get(nil, t.session)
 	if t.endedBy != nil && (t.held || stored != nil) && c.lasts(c.dc, t.endedIn) {
-		c.failLocks(c.dc, "the session %s has outlived the request %s with %v; it is stored: %t; it gets the lock: %t",
+		c.failIn(Locks, c.dc, "the session %s has outlived the request %s with %v; it is stored: %t; it gets the lock: %t",
 			t.session, t.endedBy.path, t.endedBy.body, stored != nil, t.held)
 	}
 	if t.endedBy != nil || stored == nil {
@@ -209,7 +209,7 @@ func (c *contender) acquire(ctx context.Context) {
 	for _, rival := range rivals {
 		_, stored := c.stateOf(c.dc).Sessions().Get(nil, rival.session)
 		if (stored != nil || c.now() < rival.asked+lockDelay) && c.lasts(c.dc, rival.era) {
-			c.failLocks(c.dc, "the session %s has got the lock, which the session %s had at %s and has not released; that session is stored: %t",
+			c.failIn(Locks, c.dc, "the session %s has got the lock, which the session %s had at %s and has not released; that session is stored: %t",
 				own.session, rival.session, model.Clock(rival.asked), stored != nil)
 		}
 	}
@@ -229,10 +229,4 @@ func (c *contender) giveUp(ctx context.Context) {
 	if c.succeeds(ctx, ending) {
 		t.endedBy, t.endedIn = &ending, began
 	}
-}
-
-// failLocks notes that a datacenter has broken the promise Locks.
-func (w *world) failLocks(dc model.Datacenter, format string, args ...any) {
-	text := fmt.Sprintf("at %s in %s: %s\n", model.Clock(w.now()), dc, fmt.Sprintf(format, args...))
-	w.fail(Failure{Locks, text + w.timeline(nil, w.now()-timelineLength, w.now())})
 }

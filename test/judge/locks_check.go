@@ -64,7 +64,7 @@ func (a *lockAudit) check() {
 		}
 	}
 	if len(wrong) > 0 && s.Cluster().Epoch == epoch {
-		a.failLocks(a.dc, "%s", wrong[0])
+		a.failIn(Locks, a.dc, "%s", wrong[0])
 	}
 	for _, d := range s.Keys().Delays(nil) {
 		timers = append(timers, timer{what: "the lock delay of " + d.Key, index: d.Index, after: d.Delay})
@@ -113,7 +113,7 @@ func (a *lockAudit) checkTimers(timers []timer) {
 			since = a.now()
 		}
 		if a.waiting[t] = since; a.now() > since+t.after+leaderSlack {
-			a.failLocks(a.dc, "%s should end after %v, but has lasted since %s under one leader", t.what, t.after, model.Clock(since))
+			a.failIn(Locks, a.dc, "%s should end after %v, but has lasted since %s under one leader", t.what, t.after, model.Clock(since))
 		}
 	}
 }

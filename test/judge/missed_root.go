@@ -44,8 +44,7 @@ func (w *world) missRoot() {
 	w.by(G11, w.now()+recoveryLimit, func() error { return w.takesWrites(primary) })
 	w.by(Revocations, w.now(), func() error { return w.distrusts(owners, site.machine, thief) })
 
-	site.revokedIn = w.rounds
-	w.noteRekeying()
+	w.noteRevocation(site)
 	w.insist("revoke", primary, revocationOf(site))
 	site.revoked = true
 	w.by(Status, w.now()+followLimit, func() error { return w.reportsClaims(site, false) })
@@ -70,7 +69,8 @@ func (w *world) replaceRootAndTokens() {
 	w.noteRekeying()
 	w.insist("tls ca replace", primary, put(mayEnrol, "/v1/enrolment/replace-root", object{"Tokens": true}))
 	w.change(func() {
-		w.enrolment.rootOrdered, w.enrolment.rootReplaced, w.enrolment.tokensReplaced = true, true, true
+		w.enrolment.orders.roots++
+		w.enrolment.rootReplaced, w.enrolment.tokensReplaced = true, true
 	})
 	w.by(Keys, w.now()+2*followLimit, w.keysAgree)
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -92,15 +93,29 @@ func (n namer) stateRead() portRead {
 func (n namer) servicesRead(newest int) portRead {
 	read := n.listRead(model.ServicesRoute, servicesPath, model.PresenceService, "none", "old")
 	for number := max(newest-liveNewServices-1, 1); number <= min(newest+1, maxNewServices); number++ {
-		var failover []model.Datacenter
-		if number%2 == 1 {
-			failover = n.failoverList()
-		}
-		service := newService(number)
-		dns := n.across(failover, model.InOrder, "", service+".service", model.Target{Service: service})
-		read.names = append(read.names, onPort(model.ServicesRoute, servicesPath, service, dns))
+		read.names = append(read.names, onPort(model.ServicesRoute, servicesPath, newService(number), n.plainNew(number)))
 	}
 	return read
+}
+
+// plainNew is plain for a service of newService.
+func (n namer) plainNew(number int) *model.Name {
+	var failover []model.Datacenter
+	if number%2 == 1 {
+		failover = n.failoverList()
+	}
+	return n.across(failover, model.InOrder, "", newService(number)+".service", model.Target{Service: newService(number)})
+}
+
+// listedRemotely returns the names in a datacenter's lists that may need other datacenters. Two of the new services stand for all,
+// because one of them is always empty everywhere.
+func (w *world) listedRemotely(dc model.Datacenter) []*model.Name {
+	n := w.namer(dc)
+	names := []*model.Name{n.plain("pay"), n.plain("api"), n.plain("old"), n.plainNew(1), n.plainNew(maxNewServices - 1)}
+	if w.layout.Steered {
+		names = append(names, slices.DeleteFunc(n.steered(), func(name *model.Name) bool { return name.Spelled })...)
+	}
+	return names
 }
 
 // localRead asks for a name with a failover, which a local token does not get.
@@ -108,6 +123,7 @@ func (n namer) localRead() portRead {
 	read := healthRead(n.in(n.own, "local token", "pay.service", model.Target{Service: "pay"}))
 	name := read.names[0]
 	name.Text, name.Twin, name.LocalToken = name.Text+" with a local token", "", true
+	name.WithFailover = n.plain("pay")
 	return read
 }
 

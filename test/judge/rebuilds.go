@@ -111,6 +111,7 @@ func (w *world) rebuildFromBackup(stolen bool) {
 
 	r := w.recovery(first)
 	r.Force = stolen
+	w.changesServers(dc.String())
 	var e *identity.EnrolResult
 	w.by(Rebuild, w.now()+recoveryLimit, func() (err error) {
 		e, err = w.initRestore(first, r)

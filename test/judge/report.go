@@ -18,7 +18,7 @@ const timelineLength = 30 * time.Second
 type Promise string
 
 const (
-	G5          Promise = "G5"          // an acknowledged write survives
+	G5          Promise = "G5"          // an acknowledged write survives, and a compare-and-set has one winner
 	G11         Promise = "G11"         // the cluster recovers by itself
 	G12         Promise = "G12"         // replication never destroys the last copy
 	G13         Promise = "G13"         // other name servers disturb only their own names
@@ -26,6 +26,7 @@ const (
 	Stillness   Promise = "stillness"   // no server refuses, stops or gives way without a second history or a peers.json
 	Leftovers   Promise = "leftovers"   // no session outlives its TTL, and no subscription its agent
 	Locks       Promise = "locks"       // no lock has two holders, and a lock ends with its session, its check or its node
+	Blocking    Promise = "blocking"    // a blocking query returns when its result changes
 	States      Promise = "states"      // the servers of a datacenter have the same state, which a snapshot keeps whole
 	Revocations Promise = "revocations" // a deleted or blocked token works nowhere, and a revoked machine is locked out
 	Enrolment   Promise = "enrolment"   // an invited machine enrols, is in the catalog and answers
@@ -135,4 +136,10 @@ func (w *world) fail(f Failure) {
 	if !slices.ContainsFunc(w.failures, func(o Failure) bool { return o.Promise == f.Promise }) {
 		w.failures = append(w.failures, f)
 	}
+}
+
+// failIn notes that a datacenter has just broken a promise.
+func (w *world) failIn(broken Promise, dc model.Datacenter, format string, args ...any) {
+	text := fmt.Sprintf("at %s in %s: %s\n", model.Clock(w.now()), dc, fmt.Sprintf(format, args...))
+	w.fail(Failure{broken, text + w.timeline(nil, w.now()-timelineLength, w.now())})
 }

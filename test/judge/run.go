@@ -57,6 +57,9 @@ func Run(t *testing.T, opts Options) Result {
 	c := w.counts
 	c.Seeds, c.Time, c.Forms, c.Rules = 1, w.ended, forms(w.record.Answers), verdict.Judged
 	c.Exempted = sum(c.Exempted, verdict.Exempted)
+	for e := range c.Exempted {
+		c.ExemptedRuns = sum(c.ExemptedRuns, map[model.Exemption]int{e: 1})
+	}
 	result := Result{Counts: c, Failures: append(w.wrongAnswers(verdict), w.failures...), Rounds: w.rounds}
 	if opts.Trace != nil {
 		result.Hash = opts.Trace.String()
@@ -99,6 +102,7 @@ func (w *world) run() {
 	users.Go(func() { w.watchDisks(ctx) })
 	w.build()
 	w.startSessions(ctx, &users)
+	w.startKeyUsers(ctx, &users)
 	w.startOutsideAskers(ctx, &users)
 	w.startLedger(ctx, &users)
 	plain, endPlain := context.WithCancel(ctx)

@@ -279,7 +279,7 @@ func (w *world) startSteeredAskers(ctx context.Context, wg *sync.WaitGroup) {
 			srv := *name
 			srv.SRV, srv.Form = true, name.Form+", SRV"
 			for _, question := range []*model.Name{name, name, name, &srv} {
-				w.ask(ctx, m, question)
+				w.ask(ctx, wg, m, question)
 			}
 		})
 	}

@@ -3,6 +3,7 @@ package judge
 import (
 	"context"
 	"maps"
+	"net"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/store/state"
 	"consul.internal/test/judge/model"
+	"consul.internal/test/memnet"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -228,6 +230,9 @@ func (w *world) observe(m *machine) model.Machine {
 		if to.Server && w.cuts[cut{to, m, allPorts}] == 0 && w.cuts[dialed] == 0 {
 			seen.Calls.Add(to.index)
 		}
+		if w.holds(m, to) {
+			seen.Holds.Add(to.index)
+		}
 		if w.cuts[cut{m, to, lanPort}] == 0 {
 			seen.Gossips.Add(to.index)
 		}
@@ -236,4 +241,20 @@ func (w *world) observe(m *machine) model.Machine {
 		}
 	}
 	return seen
+}
+
+// dialRecorder is an agent's network, and records its attempts to connect to servers.
+type dialRecorder struct {
+	*memnet.Host
+	w     *world
+	agent int
+}
+
+func (r dialRecorder) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if to, err := netip.ParseAddrPort(addr); err == nil && to.Port() == serverPort {
+		r.w.mu.Lock()
+		r.w.record.Dials = append(r.w.record.Dials, model.Dial{Agent: r.agent, At: r.w.now()})
+		r.w.mu.Unlock()
+	}
+	return r.Host.Dial(ctx, addr)
 }

@@ -41,8 +41,6 @@ func address(dc model.Datacenter, block, n int) netip.Addr {
 
 func datacenterOf(addr netip.Addr) model.Datacenter { return model.Datacenter(addr.As4()[1] - 1) }
 
-func jobAddress(m *machine) netip.Addr { return address(m.DC, jobBlock, m.index+1) }
-
 // startWorkload changes the catalogs until ctx is done.
 func (w *world) startWorkload(ctx context.Context, wg *sync.WaitGroup) {
 	for dc := range w.layout.datacenters() {
@@ -80,7 +78,7 @@ func (w *world) report(ctx context.Context, m *machine) {
 	w.mu.Lock()
 	runs := m.agent != nil && !m.frozen && !m.programDown
 	if runs {
-		w.record.Reports[jobAddress(m)] = append(w.record.Reports[jobAddress(m)], w.now())
+		w.record.Reports[m.Checked] = append(w.record.Reports[m.Checked], w.now())
 	}
 	w.mu.Unlock()
 	if runs {

@@ -158,6 +158,7 @@ func newWorld(t *testing.T, opts Options, dir string) *world {
 	for dc := range layout.datacenters() {
 		w.copies[dc], w.equipped[dc] = dc == dc1 || layout.Replicates, dc != dc1 || layout.Enrolled
 		w.record.Linked[dc], w.zoneless[dc] = slices.Contains(layout.Linked, dc), slices.Contains(layout.Zoneless, dc)
+		w.record.Listed[dc] = w.listedRemotely(dc)
 		servers := layout.Servers[dc]
 		for i := range servers {
 			w.add(model.Agent{Name: fmt.Sprintf("%s-s%d", dc, i+1), DC: dc, Server: true})
@@ -193,7 +194,7 @@ func (w *world) newLogger() *zap.Logger {
 func (w *world) add(a model.Agent) *machine {
 	m := &machine{Agent: a, index: len(w.machines), node: a.Name, home: a.Name, token: sharedToken}
 	m.Region, m.Zone = region(a.DC), [...]string{"a", "b"}[(uint64(m.index)+w.opts.Plan.Seed)%2]
-	m.Presence = address(a.DC, presenceBlock, m.index+1)
+	m.Presence, m.Checked = address(a.DC, presenceBlock, m.index+1), address(a.DC, jobBlock, m.index+1)
 	w.newAddress(m)
 	m.ip = m.nic.Load().String()
 	m.host = w.net.Host(m.ip)

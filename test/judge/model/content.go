@@ -214,7 +214,7 @@ func (t *trial) union() *Violation {
 // currency checks that an answer is neither stale nor an error while the servers that it depends on can
 // be reached, and that a lost datacenter causes no error while another target has instances.
 func (t *trial) currency() *Violation {
-	if (!t.Stale && !t.Failed) || t.restsOnUnsettled() {
+	if !t.Stale && !t.Failed {
 		return nil
 	}
 	// These names depend on definitions in the own datacenter, or on its list of the other ones.
@@ -230,8 +230,11 @@ func (t *trial) currency() *Violation {
 	var v *Violation
 	for _, order := range t.orders() {
 		if v = t.currencyOf(order); v == nil {
-			break
+			return nil
 		}
+	}
+	if t.restsOnOtherName() || t.missesFirstLookup() {
+		return nil
 	}
 	return v
 }

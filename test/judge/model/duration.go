@@ -4,7 +4,8 @@ import "slices"
 
 // duration judges the time that a DNS answer took, by G1.
 func (t *trial) duration() *Violation {
-	if t.Name.HTTP || t.Name.Route != 0 {
+	forwarded := t.Name.IsReverse() && empty(t.Addrs)
+	if t.Name.HTTP || t.Name.Route != 0 || forwarded {
 		return nil
 	}
 	t.apply(G1)

@@ -17,7 +17,10 @@ const (
 	DatacenterGone    Exemption = "a datacenter has left or was removed"
 	EmptiedName       Exemption = "a name has lost its instances"
 	ExecutionByLeader Exemption = "an execution over HTTP needs a leader"
+	FirstLookup       Exemption = "a first lookup awaits a connection"
+	ForwardedAddress  Exemption = "an unknown address goes to the recursors"
 	FrozenMachine     Exemption = "a frozen machine's kernel answers"
+	HeldSite          Exemption = "a site is held"
 	LateCommit        Exemption = "a new leader commits a former \"alive\""
 	LaterState        Exemption = "a later state after a repair"
 	Leaving           Exemption = "an agent leaves"
@@ -33,10 +36,12 @@ const (
 	RebuiltServer     Exemption = "a rebuilt server cannot register"
 	Rejoining         Exemption = "an agent joins after a leave"
 	RestoredHealth    Exemption = "a backup has the health of its time"
+	SharedMark        Exemption = "a list has one stale mark"
 	Suspend           Exemption = "a suspend ages the names"
 	TokenFetch        Exemption = "a server fetches a token"
 	TokenRefused      Exemption = "a DNS token is refused"
 	TokenUnchecked    Exemption = "a DNS token cannot be checked"
+	TriedFailover     Exemption = "a failover is tried for a local token"
 	UnknownAge        Exemption = "a restart hides the age of a name"
 	UnknownTarget     Exemption = "a target is unknown"
 	UnsavedName       Exemption = "a crash takes a new name"
@@ -44,6 +49,7 @@ const (
 
 // The exemptions for the checks of package judge.
 const (
+	Confirmation        Exemption = "the operator confirms a change"
 	EmptyDatacenter     Exemption = "a datacenter has started empty"
 	FormerPrimary       Exemption = "a former primary has invited a site"
 	GlobalTokenAtBranch Exemption = "a global token at a branch"
@@ -128,12 +134,24 @@ func AnswerExemptions() []Terms {
 		Condition: "An execution over HTTP fails without a leader. The limit begins when the agent reaches one.",
 		Permit:    "G2 holds for DNS. docs/reference/api.md: the default consistency needs a leader.",
 	}, {
+		Name: FirstLookup, Limit: SecondLookup,
+		Condition: "A name that is not in memory is SERVFAIL while the agent, or a server on the way, opens a connection.",
+		Permit:    "The stated limit of R3.",
+	}, {
+		Name: ForwardedAddress, Until: "the agent must be able to answer the name",
+		Condition: "The recursors answer the reverse name of a node, for which an error would be right.",
+		Permit:    "docs/reference/resolver.md: an agent without its servers forwards the addresses that it does not have in memory.",
+	}, {
 		Name: FrozenMachine, Limit: frozenLimit,
 		Condition: "A frozen agent on a running machine is in the answers for longer than a dead one.",
 		Permit:    "The stated limit of R5.",
 	}, {
+		Name: HeldSite, Until: "the operator has confirmed the site's changes",
+		Condition: "Two servers count as cut off while one holds the site of the other, for changes that the round's steps have made.",
+		Permit:    "The stated limit of R3.",
+	}, {
 		Name: LateCommit, Limit: buryLimit,
-		Condition: "An unchecked instance returns at an election, while an agent of its datacenter does not answer.",
+		Condition: "An unchecked instance returns at an election, while its own agent does not answer.",
 		Permit:    "The stated limit of R5: the node stays until the new leader has probed it.",
 	}, {
 		Name: LaterState, Until: "MaxStale has passed since the repair",
@@ -195,6 +213,10 @@ func AnswerExemptions() []Terms {
 		Condition: "A dead agent or an unchecked instance is in the answers after a restore.",
 		Permit:    "docs/guides/backup.md: a restore replaces the whole state. G11 gives the limit.",
 	}, {
+		Name: SharedMark, Until: "all names in the list must be current",
+		Condition: "A list of the steered port is marked as stale, and that would be right for another of its names.",
+		Permit:    "R3 holds for each name. docs/reference/api.md: the mark is a header of the whole reply.",
+	}, {
 		Name: Suspend, Limit: lostAfter,
 		Condition: "A server that has slept takes the other datacenters for lost. Any agent that has slept is beyond MaxStale until " +
 			"it reaches a server.",
@@ -215,6 +237,10 @@ func AnswerExemptions() []Terms {
 		Condition: "Names are stale or fail through a server that has no copy of the DNS token, and cannot ask for one.",
 		Permit:    "G7, and docs/concepts/outages.md: the DNS token cannot be checked.",
 	}, {
+		Name: TriedFailover, Until: "the name must be current for other tokens",
+		Condition: "A read with a local token has no instances, and is stale or fails while the name's failover may be stale.",
+		Permit:    "R3 asks for a server that can be reached. docs/reference/api.md: the status is 503 where DNS answers SERVFAIL.",
+	}, {
 		Name: UnknownAge, Until: "a server can be reached",
 		Condition: "A name with MaxStale fails before that time, because the agent has restarted since it heard of the name.",
 		Permit:    "G2 does not hold if the operator has set a limit.",
@@ -232,6 +258,10 @@ func AnswerExemptions() []Terms {
 // RunExemptions returns the exemptions that package judge applies during a run.
 func RunExemptions() []Terms {
 	return []Terms{{
+		Name: Confirmation, Until: "the round ends",
+		Condition: "A site returns only after consul confirm. The round has replaced the root, and its steps have made each listed change.",
+		Permit:    "SECURITY.md: the changes of a site that has missed a new root take effect when the operator confirms them.",
+	}, {
 		Name: EmptyDatacenter, Until: "the datacenter is restored",
 		Condition: "Answers are not judged while their datacenter runs without its resolvers and prepared queries.",
 		Permit:    "The rules go by the committed catalog, which then gives the names no meaning.",

@@ -48,11 +48,23 @@ func exemptionPairs() map[Exemption][]pair {
 	// returnsAt elects a leader at 40 s without the client agent, whose expired instance returns and is answered.
 	returnsAt := func(s *story, returned, answered float64) {
 		s.Reports = map[netip.Addr][]time.Duration{ip(dc1, 1): {second(20)}}
+		s.Agents[client].Checked = ip(dc1, 1)
 		s.cut(30, client)
 		s.last().Machines[s1].Leads = false
 		s.cut(40, client)
 		s.has(returned, dc1, "web", 1)
 		s.says(answered, local, ip(dc1, 1)).Agent = s1
+	}
+	// misses lets a lookup of the remote name fail while an agent opens a connection.
+	misses := func(s *story, at float64, dialer int) {
+		s.Dials = append(s.Dials, Dial{dialer, second(at)})
+		s.says(at, remote).Failed = true
+	}
+	// held lets dc1 hold dc2 from 30 s on.
+	held := func(s *story) {
+		s.says(20, failover, in2)
+		s.cut(30, s3)
+		s.last().Machines[s1].Holds.Add(s2)
 	}
 	limited := func(s *story, seconds Seconds) {
 		s.steers(0, dc2, "a+", &Policy{MaxStale: &seconds})
@@ -88,6 +100,41 @@ func exemptionPairs() map[Exemption][]pair {
 			s.cut(40)
 			s.says(x, &Name{Text: "execute", HTTP: true, Targets: targets[1:2]}).Failed = true
 		}}},
+		FirstLookup: {{31.9, 32, func(s *story, x float64) {
+			misses(s, 30, s1)
+			misses(s, x, s1)
+		}}, {s1, s3, func(s *story, x float64) {
+			misses(s, 30, int(x))
+		}}, {29.5, 29.4, func(s *story, x float64) {
+			misses(s, 30, client)
+			s.Dials[0].At = second(x)
+		}}, {320, 319, func(s *story, x float64) { // a denial is in memory too
+			s.has(10, dc2, "web")
+			s.says(20, remote)
+			misses(s, x, client)
+		}}},
+		ForwardedAddress: {{40, 20, func(s *story, x float64) {
+			s.cut(30, client)
+			s.says(x, s.hasNode(0, 1))
+		}}, {0, 1, func(s *story, x float64) {
+			reverse := s.hasNode(0, 1)
+			if x > 0 {
+				s.says(20, reverse, ip(dc1, 1))
+			}
+			s.cut(30, client)
+			s.says(40, reverse)
+		}}},
+		HeldSite: {{65, 66, func(s *story, x float64) {
+			held(s)
+			s.cut(60)
+			s.says(x, remote, in2).Stale = true
+		}}, {35, 50, func(s *story, x float64) { // a failover must leave the site
+			held(s)
+			s.cut(30)
+			s.last().Machines[s1].Holds.Add(s2)
+			s.last().Machines[s3].Holds.Add(s2)
+			s.says(x, failover, in2).Stale = true
+		}}},
 		FrozenMachine: {{47, 48, func(s *story, x float64) {
 			m := deadClient(s)
 			m.Up, m.Frozen = true, true
@@ -96,6 +143,10 @@ func exemptionPairs() map[Exemption][]pair {
 		LateCommit: {
 			{48, 49, func(s *story, x float64) { returnsAt(s, 40, x) }},
 			{40, 41, func(s *story, x float64) { returnsAt(s, x, 42) }},
+			{1, 2, func(s *story, x float64) { // the silent agent has the instance x
+				returnsAt(s, 40, 42)
+				s.Agents[client].Checked = ip(dc1, byte(x))
+			}},
 		},
 		LaterState: {{56, 54, func(s *story, x float64) {
 			limited(s, 5)
@@ -200,6 +251,11 @@ func exemptionPairs() map[Exemption][]pair {
 				s.says(x, local, ip(dc1, 1))
 			}},
 		},
+		SharedMark: {{s2, s3, func(s *story, x float64) { // the failover ends at dc2
+			s.Listed[dc1] = []*Name{failover}
+			s.cut(30, int(x))
+			s.says(38, &Name{Route: StateRoute, Targets: targets[:1]}).Stale = true
+		}}},
 		Suspend: {
 			{36, 60, func(s *story, x float64) {
 				s.says(29, failover, in2).Agent = s1
@@ -254,6 +310,10 @@ func exemptionPairs() map[Exemption][]pair {
 				s.Scenes[i].HasTokens[dc2], s.Scenes[i].Primary = false, [Datacenters]Datacenter{dc3, dc3, dc3}
 			}
 			s.says(x, remote, in2).Stale = true
+		}}},
+		TriedFailover: {{s2, s3, func(s *story, x float64) {
+			s.cut(30, int(x))
+			s.says(38, &Name{Route: HealthRoute, LocalToken: true, WithFailover: failover, Targets: targets[:1]}).Failed = true
 		}}},
 		UnknownAge: {{1, 0, func(s *story, x float64) {
 			limited(s, 60)

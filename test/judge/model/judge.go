@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -78,6 +79,28 @@ func Judge(r *Record) *Verdict {
 	return v
 }
 
+// try judges an answer. A list omits a name that is empty, and also one that cannot be answered. So an omission is right
+// if a denial or an error would be. The same holds for a reverse name that has gone to the recursors.
+func (j *judge) try(a *Answer) (*trial, *Violation) {
+	t := j.newTrial(a)
+	wrong := cmp.Or(t.run(), t.unchanged())
+	omission := OmittedName
+	switch {
+	case wrong == nil, a.Failed, a.Listed, notEmpty(a.Addrs):
+		return t, wrong
+	case a.Name.IsReverse():
+		omission = ForwardedAddress
+	case !a.Name.Route.IsList():
+		return t, wrong
+	}
+	failed := *a
+	failed.Failed = true
+	if other := j.newTrial(&failed); other.exempt(omission, other.run() == nil) {
+		return other, nil
+	}
+	return t, wrong
+}
+
 // addrs is a sorted list of addresses.
 type addrs = []netip.Addr
 
@@ -130,7 +153,7 @@ func (c *Catalog) selected(t Target) (found addrs) {
 	if t.Query != "" && !c.Queries[t.Query] {
 		return nil
 	}
-	if addr, ok := c.Nodes[t.Node]; ok {
+	if addr, ok := c.Nodes[t.Node]; ok && addr == cmp.Or(t.At, addr) {
 		return addrs{addr}
 	}
 	for _, i := range c.Healthy[t.Service] {

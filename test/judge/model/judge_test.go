@@ -85,6 +85,13 @@ func (s *story) has(at float64, dc Datacenter, service string, numbers ...byte) 
 	s.Catalogs[dc] = append(s.Catalogs[dc], c)
 }
 
+// hasNode makes one node the whole catalog of dc1 from a time on, and returns the reverse name of its address.
+func (s *story) hasNode(at float64, number byte) *Name {
+	addr := ip(dc1, number)
+	s.Catalogs[dc1] = append(s.Catalogs[dc1], Catalog{At: second(at), Nodes: map[string]netip.Addr{"n": addr}})
+	return &Name{Text: addr.String(), Targets: []Target{{DC: dc1, Node: "n", At: addr}}}
+}
+
 // says adds an answer of the client.
 func (s *story) says(at float64, name *Name, addrs ...netip.Addr) *Answer {
 	s.Answers = append(s.Answers, Answer{Agent: client, Name: name, Asked: second(at), Done: second(at), Addrs: addrs})
@@ -123,6 +130,11 @@ func TestJudge(t *testing.T) {
 			s.cut(0, s2)
 			s.cut(x)
 			s.says(30, all, in2, in3)
+		}},
+		{"the former address of a node", R3, 32, 33, func(s *story, x float64) {
+			former := s.hasNode(0, 1)
+			s.hasNode(30, 2)
+			s.says(x, former, ip(dc1, 1))
 		}},
 		{"a slow remote answer", G1, 0.5, 0.51, func(s *story, x float64) { s.says(30, remote, in2).Done += second(x) }},
 		{"the last result of a query without copies of tokens", R3, 34, 36, func(s *story, x float64) {

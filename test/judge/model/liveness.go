@@ -78,20 +78,20 @@ func (t *trial) committedLate(x *target, addr netip.Addr) bool {
 	spans := x.history.between(t.Asked-fresh-buryLimit, t.Done)
 	for i := len(spans) - 1; i > 0; i-- {
 		if at := spans[i].from; slices.Contains(spans[i].value, addr) && !slices.Contains(spans[i-1].value, addr) {
-			return t.exempt(LateCommit, t.electsBesideSilent(x.DC, at))
+			return t.exempt(LateCommit, t.electsBesideSilent(x.DC, addr, at))
 		}
 	}
 	return false
 }
 
-// electsBesideSilent reports whether a datacenter gets a new leader at about a time, while one of its agents may not answer.
-func (t *trial) electsBesideSilent(dc Datacenter, at time.Duration) bool {
+// electsBesideSilent reports whether a datacenter gets a new leader at about a time, while the agent of addr may not answer.
+func (t *trial) electsBesideSilent(dc Datacenter, addr netip.Addr, at time.Duration) bool {
 	var elects, silent bool
 	for a, agent := range t.Agents {
 		if c := &t.agents[a]; agent.DC == dc {
 			leads := c.leads.at(at + sceneGap)
 			elects = elects || (leads.value && leads.from >= at-transit)
-			silent = silent || c.presence.at(at+transit).value != alive
+			silent = silent || (agent.Checked == addr && c.presence.at(at+transit).value != alive)
 		}
 	}
 	return elects && silent

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"net/netip"
@@ -25,22 +24,6 @@ const (
 
 // IsList reports whether a reply covers all names.
 func (r Route) IsList() bool { return r == StateRoute || r == ServicesRoute }
-
-// try judges an answer. A list omits a name that is empty, and also one that cannot be answered. So an omission is right
-// if a denial or an error would be.
-func (j *judge) try(a *Answer) (*trial, *Violation) {
-	t := j.newTrial(a)
-	wrong := cmp.Or(t.run(), t.unchanged())
-	if !a.Name.Route.IsList() || a.Failed || a.Listed || notEmpty(a.Addrs) || wrong == nil {
-		return t, wrong
-	}
-	failed := *a
-	failed.Failed = true
-	if other := j.newTrial(&failed); other.exempt(OmittedName, other.run() == nil) {
-		return other, nil
-	}
-	return t, wrong
-}
 
 // unchanged judges the weights of a name without a traffic policy. The run registers its instances with the default weight.
 func (t *trial) unchanged() *Violation {
@@ -100,21 +83,23 @@ func (t *trial) listing() *Violation {
 	return t.wrong(R3, "a listed name has no instances", "")
 }
 
-// restsOnUnsettled reports whether a datacenter that is not a target may have caused the stale mark or the error. A list has one mark
-// for all names. With a local token, the agent tries the failover of an empty name before it finds that the token is not valid there.
-func (t *trial) restsOnUnsettled() bool {
-	sharesMark := t.Name.Route.IsList() && !t.Failed
-	triesFailover := t.Name.LocalToken && empty(t.Addrs) && slices.ContainsFunc(t.targets, t.mayBeEmpty)
-	if !sharesMark && !triesFailover {
-		return false
+// restsOnOtherName reports whether the stale mark or the error is right for another name, which the agent has looked up for this reply.
+// A list has one mark for all names. With a local token, the agent tries the failover of an empty name before it finds that the token
+// is not valid there.
+func (t *trial) restsOnOtherName() bool {
+	if t.Name.Route.IsList() {
+		return t.exempt(SharedMark, !t.Failed && slices.ContainsFunc(t.Record.Listed[t.own], t.mayLag))
 	}
-	for dc := range t.datacenters() {
-		lost := dc != t.own && (t.self.mayBeLost(dc, t.Asked) || t.self.mayBeLost(dc, t.Done))
-		if lost || !t.self.settled(dc, t.Asked, t.Done) {
-			return true
-		}
+	return t.exempt(TriedFailover, t.Name.LocalToken && empty(t.Addrs) && t.mayLag(t.Name.WithFailover))
+}
+
+// mayLag reports whether the agent's answer for a DNS name may be stale at the time of this answer.
+func (t *trial) mayLag(name *Name) bool {
+	other := t.newTrial(&Answer{Agent: t.Agent, Name: name, Asked: t.Asked, Done: t.Done, Stale: true})
+	if name.Mode == Steered {
+		return !other.calm() || other.mayLackNearest()
 	}
-	return t.mayLackDatacenters()
+	return other.currency() == nil
 }
 
 // lostRights reports whether the agent has restarted since it answered a reader of the port, and so has lost that reader's rights.

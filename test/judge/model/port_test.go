@@ -13,11 +13,6 @@ func TestPort(t *testing.T) {
 			s.has(30, dc2, "web")
 			s.says(x, &Name{Route: ServicesRoute, Targets: remote}).Listed = true
 		}},
-		"a list is stale because of another name": {32, 90, func(s *story, x float64) {
-			s.cut(20, s3)
-			s.cut(30)
-			s.says(x, &Name{Route: StateRoute, Targets: remote}, ip(dc2, 1)).Stale = true
-		}},
 		"a plain name has another weight": {1, 65535, func(s *story, x float64) {
 			s.says(30, &Name{Route: HealthRoute, Targets: remote}, ip(dc2, 1)).Weights = map[netip.Addr]int{ip(dc2, 1): int(x)}
 		}},

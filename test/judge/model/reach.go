@@ -220,9 +220,14 @@ func (n network) connects(from, to int, passes func(hub int) bool) bool {
 	return n.hasPath(from, to, passes)
 }
 
+// calls reports whether an agent can connect to a server. A held site counts as unreachable, in both directions.
+func (n network) calls(from, to int) bool {
+	return n.Machines[from].Calls.Has(to) && !n.exempt(HeldSite, n.Machines[from].Holds.Has(to) || n.Machines[to].Holds.Has(from))
+}
+
 // hasPath is connects for servers that know each other's addresses.
 func (n network) hasPath(from, to int, passes func(hub int) bool) bool {
-	if n.Machines[from].Calls.Has(to) {
+	if n.calls(from, to) {
 		return true
 	}
 	a, b := n.Agents[from].DC, n.Agents[to].DC
@@ -230,7 +235,7 @@ func (n network) hasPath(from, to int, passes func(hub int) bool) bool {
 		return false
 	}
 	return n.anyServer(n.Hub, func(h int) bool {
-		return n.Machines[from].Calls.Has(h) && n.Machines[h].Calls.Has(to) && !n.leaves(h) && passes(h)
+		return n.calls(from, h) && n.calls(h, to) && !n.leaves(h) && passes(h)
 	})
 }
 
@@ -271,7 +276,7 @@ func (n network) reach(agent int, dc Datacenter) reach {
 func (n network) findsRecent(previous Scene, agent int, dc Datacenter) bool {
 	return n.anyServer(dc, func(s int) bool {
 		recent := !n.Machines[s].HasLeader && !holds(n.past[s].knowsLeader, false, n.At-freshLimit, n.At)
-		return recent && n.chain(agent).Has(s) && !network{Record: n.Record, Scene: previous}.chain(agent).Has(s)
+		return recent && n.chain(agent).Has(s) && !network{Record: n.Record, Scene: previous, used: n.used}.chain(agent).Has(s)
 	})
 }
 
@@ -294,7 +299,7 @@ func (n network) links(agent int, dc Datacenter) (found []link) {
 		}
 		for from, other := range n.Agents {
 			relays := dc != own && other.Server && n.checks(from, from) // also those of a third datacenter
-			if from != s && ((from == agent && server.DC == own) || relays) && n.Machines[from].Calls.Has(s) {
+			if from != s && ((from == agent && server.DC == own) || relays) && n.calls(from, s) {
 				found = append(found, link{from, s})
 			}
 		}
@@ -310,7 +315,7 @@ func (n network) chain(agent int) Set {
 	visit = func(from int) {
 		found.Add(from)
 		for s, to := range n.Agents {
-			if to.Server && !found.Has(s) && n.Machines[from].Calls.Has(s) && (n.Agents[from].Server || to.DC == n.Agents[from].DC) {
+			if to.Server && !found.Has(s) && n.calls(from, s) && (n.Agents[from].Server || to.DC == n.Agents[from].DC) {
 				visit(s)
 			}
 		}

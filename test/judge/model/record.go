@@ -26,6 +26,9 @@ type Record struct {
 	Scenes   []Scene
 	// Reports has the times at which the program behind an address reported to its TTL check.
 	Reports map[netip.Addr][]time.Duration
+	Dials   []Dial
+	// Listed has, for each datacenter, the names in the lists of the steered port that may need other datacenters.
+	Listed  [Datacenters][]*Name
 	Answers []Answer
 }
 
@@ -48,6 +51,8 @@ type Agent struct {
 	OwnToken bool
 	// Presence is the address of its instance of PresenceService.
 	Presence netip.Addr
+	// Checked is the address of its instance with a TTL check; see Record.Reports.
+	Checked netip.Addr
 }
 
 // PresenceService has an instance without checks on every agent.
@@ -129,6 +134,8 @@ type Machine struct {
 	Calls, Gossips Set
 	// WANBlocked are the running agents at which only the port of the WAN pool is blocked for this one.
 	WANBlocked Set
+	// Holds are the servers of other sites that this one refuses until the operator has run "consul confirm".
+	Holds Set
 	// Accepted reports for each datacenter whether the agent's DNS token is valid there.
 	Accepted [Datacenters]bool
 	// OldSecret reports that a new root has replaced the secret of that token, and that the agent has not taken the new one yet.
@@ -184,7 +191,12 @@ type Name struct {
 	Twin string
 	// LocalToken reports that the reader gets no failover. Targets then has only the own datacenter.
 	LocalToken bool
+	// WithFailover is what the name of such a reader means to other readers.
+	WithFailover *Name
 }
+
+// IsReverse reports whether the question is for the PTR record of an address. An answer with the right node has that address.
+func (n *Name) IsReverse() bool { return len(n.Targets) == 1 && n.Targets[0].At.IsValid() }
 
 // ID identifies the name among those of one agent.
 func (n *Name) ID() string {
@@ -199,6 +211,8 @@ type Target struct {
 	DC                    Datacenter
 	Service, Tag, Version string
 	Node                  string
+	// At selects the node only while it has this address; optional.
+	At netip.Addr
 	// Query is a prepared query without which the target is empty; optional.
 	Query string
 }

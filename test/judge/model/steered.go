@@ -85,7 +85,7 @@ func (t *trial) steered() *Violation {
 	switch {
 	case explained && certain:
 		return t.sticky(first)
-	case explained:
+	case explained, len(t.memory.shown) == 0 && t.missesFirstLookup():
 		return nil
 	case t.Failed:
 		return t.wrong(Shares, "an error for a steered name that the agent can answer", first.String())

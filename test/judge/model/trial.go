@@ -47,6 +47,8 @@ type memory struct {
 	// displaced has the targets whose last result of a prepared query was replaced by that of another target.
 	displaced map[Target]bool
 	draw      draw
+	// replied is the last answer other than an error. missed is a failed first lookup, until the second one.
+	replied, missed *Answer
 }
 
 // show notes an answer from a target that was not marked as stale.
@@ -161,9 +163,13 @@ func (t *trial) scene() *Scene {
 
 // remember notes what the answer shows the agent to know.
 func (t *trial) remember(right bool) {
+	if right && t.isSecondLookup() {
+		t.memory.missed = nil
+	}
 	if t.Failed {
 		return
 	}
+	t.memory.replied = t.Answer
 	if t.Name.Mode == Steered {
 		if right {
 			t.rememberSteered()
