@@ -270,3 +270,21 @@ func TestSteeredPortOutlastsServers(t *testing.T) {
 		})
 	}
 }
+
+// TestPortDoesNotAwaitSilentServers lets a token's cached rights expire during a cut. A proxy would keep its former instances for
+// as long as its next request waits.
+func TestPortDoesNotAwaitSilentServers(t *testing.T) {
+	withProxy(t, "", func(p proxy) {
+		p.place("ams1", "web", "a", "passing", "route")
+		p.entry("traffic-policy", "web", `"Failover": ["ams"]`)
+		web := p.sees("web/a@ams[route]", webHealth)
+		p.Eventually(lab.Freshness, "at first", web)
+		p.Consistently(29*time.Second, "until the rights expire", web)
+		p.Net.Cut(p.Nodes["edge"].IP, p.Nodes["fra1"].IP)
+		p.Consistently(30*time.Second, "during the cut", func() error {
+			asked := time.Now()
+			err := web()
+			return lab.Unless(err == nil && time.Since(asked) < time.Second, "got the error %v after %v", err, time.Since(asked))
+		})
+	})
+}
