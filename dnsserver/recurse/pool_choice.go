@@ -24,6 +24,9 @@ import (
 // again on a second connection. While n1.dead.example is overdue, further names of dead.example get connections of their own, and
 // share them once there are 24.
 //
+// A parent can exceed its share. Over HTTP/1.1, each query of a burst opens a connection before any is overdue, and each timeout ends a
+// connection that must be replaced. The excess does not count for the registered domain, so one dead parent cannot use up that share.
+//
 // A share also holds back the healthy names of its parent or client, because a new name does not show whether it is dead.
 // A parent that has healthy names therefore gets the larger share of a client. Still larger shares hurt other clients: 15 dead queries a
 // second, each on its own connection, fill the 150 slots of a BIND server behind dnsdist.
@@ -140,10 +143,17 @@ type survey struct {
 func (p *pool) survey(o origin, now time.Time) (s survey) {
 	const parent, domain, client = 0, 1, 2
 	var held [3][]*conn
+	few := max(leastPerParent, connsPerParent/(1+p.overtakes))
+	ofSibling := map[string]int{} // the connections of each other parent of the domain that has no healthy names
 	live := false
 	count := func(a *attempt) {
 		live = live || (a.live && a.parent == o.parent)
-		for kind, related := range [...]bool{a.parent == o.parent, a.domain == o.domain, a.client == o.client && (a.extra || !a.suspect)} {
+		inDomain := a.domain == o.domain
+		if inDomain && a.parent != o.parent && !a.live && !slices.Contains(held[domain], a.conn) {
+			ofSibling[a.parent]++
+			inDomain = ofSibling[a.parent] <= few
+		}
+		for kind, related := range [...]bool{a.parent == o.parent, inDomain, a.client == o.client && (a.extra || !a.suspect)} {
 			if related && !slices.Contains(held[kind], a.conn) {
 				held[kind] = append(held[kind], a.conn)
 			}
@@ -166,7 +176,6 @@ func (p *pool) survey(o origin, now time.Time) (s survey) {
 	for _, a := range p.timedOut {
 		count(a)
 	}
-	few := max(leastPerParent, connsPerParent/(1+p.overtakes))
 	limits := [...]int{parent: few, domain: few + few/2, client: connsPerClient}
 	if len(p.conns)+len(p.timedOut) >= maxConns {
 		limits[parent] = leastPerParent

@@ -77,6 +77,33 @@ func TestDeadDomainBlocksNoConnection(t *testing.T) {
 	}
 }
 
+// TestDeadParentLeavesRoomInItsDomain sends a burst that opens more HTTP/1.1 connections than the registered domain's share.
+func TestDeadParentLeavesRoomInItsDomain(t *testing.T) {
+	eachProtocol(t, givesUpOnDead, func(t *testing.T, s *secure, address string) {
+		s.lanes = 1
+		r := s.recursor(t, address)
+		resolve(t, r, "first.example.com.")
+		var wg sync.WaitGroup
+		for _, burst := range []int{40, 1} { // the second round finds the connections of the first timed out
+			for i := range burst {
+				q := query(fmt.Sprintf("n%d.dead.example.com.", i), dns.TypeA)
+				q.Client = netip.MustParseAddr("10.1.0.1")
+				wg.Go(func() { r.Ask(t.Context(), q) })
+				time.Sleep(time.Millisecond)
+			}
+			time.Sleep(2 * leastOverdue)
+			start := time.Now()
+			resolve(t, r, "www.good.example.com.")
+			if took := since(start); took >= leastOverdue {
+				t.Errorf("after %d dead names, a healthy name took %v; want less than %v", burst, took, leastOverdue)
+			}
+			wg.Wait()
+		}
+		_ = r.Close()
+		time.Sleep(20 * time.Second) // the server finishes its queries
+	})
+}
+
 // TestHealthySiblingsOfDeadNames sends two dead names a second, for longer than serverPatience.
 func TestHealthySiblingsOfDeadNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
