@@ -61,6 +61,7 @@ dns_config {
   a_record_limit                  = 0
   max_stale                       = "87600h"
   node_ttl                        = "0s"
+  keep_private_names              = false
   ptr_ttl                         = "0s"
   recursor_timeout                = "2s"
   recursor_cache_size             = 100000

@@ -93,3 +93,15 @@ func TestForwardZonesKey(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepPrivateNamesKey(t *testing.T) {
+	for text, want := range map[string]bool{`dns_config {}`: false, `dns_config { keep_private_names = true }`: true} {
+		s, _, err := Load([]string{"-data-dir=d", "-hcl", text}, testHost())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.DNS.KeepPrivateNames != want {
+			t.Errorf("%s: got %v, want %v", text, s.DNS.KeepPrivateNames, want)
+		}
+	}
+}

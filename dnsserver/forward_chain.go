@@ -159,7 +159,7 @@ func (x *resolution) take(c *chain, name authdns.Name, qtype uint16, a *authdns.
 // ask queries the upstream servers for name and adds their answer to c. The local reply a says which servers to ask. ask returns
 // the next name to resolve, or "" if the chain ends here.
 func (x *resolution) ask(ctx context.Context, c *chain, name authdns.Name, qtype uint16, a *authdns.Reply) (next string) {
-	if own, ok := x.special(ctx, name.Owner, qtype); ok {
+	if own, ok := x.special(ctx, name, qtype, a); ok {
 		x.lookups++ // this answer stands in for an upstream's
 		x.from.trace.addSpecial(x, name.Owner, qtype, own.Rcode)
 		return x.take(c, name, qtype, &own)
@@ -219,7 +219,7 @@ func lacksName(m *dns.Msg, qtype uint16) bool {
 // goesTo reports whether a query for name would be routed to the upstream servers in via.
 func (x *resolution) goesTo(via authdns.Via, name string, qtype uint16) bool {
 	other, ok := x.s.elsewhere(x.live, name, qtype)
-	return ok && other.Zone == via.Zone
+	return ok && other.Zone == via.Zone && (via.Zone != "" || !x.isPrivate(name, qtype))
 }
 
 // dropUntrusted filters the records of an upstream answer. It follows the CNAME chain from name for as long as each name is

@@ -75,6 +75,8 @@ type Settings struct {
 	ARecordLimit int                      `hcl:"a_record_limit" doc:"maximum number of address records in an answer; 0 means no limit"`
 	NodeMetaTXT  bool                     `hcl:"enable_additional_node_meta_txt" doc:"add node metadata as TXT records"`
 
+	KeepPrivateNames bool `hcl:"keep_private_names" doc:"do not ask the recursors for home.arpa and the reverse names of private addresses"`
+
 	ClientLocalities map[string]clientnet.Network `hcl:"client_localities" doc:"where clients without an agent are, keyed by network"`
 	ForwardZones     map[string][]string          `hcl:"forward_zones" doc:"servers of the zones that only this agent forwards, keyed by zone"`
 }
