@@ -23,6 +23,11 @@ func (d Direct) ProbeUpstreams(ctx context.Context) ([]recurse.Status, error) {
 	return d.s.recursor.Probe(ctx, d.s.routes(ctx))
 }
 
+// ProbeDNSSEC adds to a result of ProbeUpstreams whether each recursor validates.
+func (d Direct) ProbeDNSSEC(ctx context.Context, all []recurse.Status) {
+	d.s.recursor.ProbeDNSSEC(ctx, all)
+}
+
 // publishUpstreams registers the gauges of the upstreams.
 func (s *Server) publishUpstreams(r *metrics.Registry) {
 	gauges := func(name string, value func(*recurse.Status) (float64, bool)) {

@@ -28,7 +28,7 @@ func (all Statuses) Conditions() (l condition.List) {
 	if good > 0 {
 		l.Pass("upstreams", "%d of %d upstream DNS servers answer, the slowest in %.1f ms", good, len(all), 1000*slowest)
 	}
-	return l
+	return append(l, all.validation()...)
 }
 
 func (s *Status) label() string {

@@ -26,10 +26,11 @@ type Status struct {
 	Recursor     bool
 	Zones        []string // the forwarded zones that use the upstream
 	Health       Health
-	DelaySeconds float64   `json:",omitzero"` // moving average of the time to a reply
-	LastError    string    `json:",omitzero"`
-	LastErrorAt  time.Time `json:",omitzero"`
-	ProbeError   string    `json:",omitzero"` // why Recursor.Probe got no usable reply
+	DelaySeconds float64    `json:",omitzero"` // moving average of the time to a reply
+	LastError    string     `json:",omitzero"`
+	LastErrorAt  time.Time  `json:",omitzero"`
+	ProbeError   string     `json:",omitzero"` // why Recursor.Probe got no usable reply
+	DNSSEC       Validation `json:",omitzero"` // set by Recursor.ProbeDNSSEC
 }
 
 // maxProbes is how many upstreams Recursor.Probe asks at a time.

@@ -15,6 +15,7 @@ import (
 type Prober interface {
 	Upstreams(context.Context) []recurse.Status
 	ProbeUpstreams(context.Context) ([]recurse.Status, error)
+	ProbeDNSSEC(context.Context, []recurse.Status)
 }
 
 // Upstreams returns a handler that lists the upstream DNS servers. If probe is set, the handler first sends a test query to each
@@ -34,6 +35,7 @@ func Upstreams(b *edge.Base, dns Server, probe bool) edge.Handler {
 			return ReadableUpstreams(dns.Upstreams(r.Context()), reads), nil
 		}
 		all, err := dns.ProbeUpstreams(r.Context())
+		dns.ProbeDNSSEC(r.Context(), all)
 		return ReadableUpstreams(all, reads), err
 	}
 }

@@ -30,6 +30,8 @@ func (twoUpstreams) Upstreams(context.Context) []recurse.Status {
 	return []recurse.Status{{Recursor: true, Zones: []string{"a.example."}}, {Zones: []string{"a.example.", "b.example."}}}
 }
 
+func (twoUpstreams) ProbeDNSSEC(context.Context, []recurse.Status) {}
+
 func (u twoUpstreams) ProbeUpstreams(ctx context.Context) ([]recurse.Status, error) {
 	return u.Upstreams(ctx), nil
 }

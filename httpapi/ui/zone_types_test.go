@@ -33,6 +33,8 @@ func (upstreamsOfAD) Upstreams(context.Context) []recurse.Status {
 	}
 }
 
+func (upstreamsOfAD) ProbeDNSSEC(context.Context, []recurse.Status) {}
+
 func (upstreamsOfAD) ProbeUpstreams(context.Context) ([]recurse.Status, error) { return nil, nil }
 
 func forwardedSettings() dnszone.Settings {
