@@ -72,10 +72,14 @@ func (c *CopyStatus) State(now time.Time) CopyState {
 	return CopyOK
 }
 
+// UnsignedRisk is the warning for a signed zone that is imported or copied.
+const UnsignedRisk = `if the parent zone has a DS record for this zone, clients that validate DNSSEC will get SERVFAIL for all its names; ` +
+	`"consul doctor" checks for that record`
+
 // Remarks describes which of the primary's records the copy omits.
 func (c *CopyStatus) Remarks() (lines []string) {
 	if c.Signed {
-		lines = append(lines, "the source signs the zone; its signatures and keys are dropped, so clients cannot validate the answers")
+		lines = append(lines, "the source signs the zone; its signatures and keys are dropped, so clients cannot validate the answers", UnsignedRisk)
 	}
 	for _, note := range c.Notes {
 		lines = append(lines, "left out "+note)

@@ -128,6 +128,9 @@ func readZoneFile(c *command.Command, name, path string, format zonefile.Format)
 	for _, text := range f.Warnings() {
 		c.Fail("Warning: %s", text)
 	}
+	if f.Signed {
+		c.Fail("Warning: %s", dnszone.UnsignedRisk)
+	}
 	return f, err
 }
 

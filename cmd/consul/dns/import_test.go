@@ -41,3 +41,14 @@ func TestDryRunOfAReader(t *testing.T) {
 	s := &session{t: t}
 	s.run(0, "zone import -dry-run corp.example "+s.file("a 60 A 10.0.0.1\n"), "+ a.corp.example", "would fail with this token: Permission denied")
 }
+
+func TestSignedZoneGetsAWarning(t *testing.T) {
+	const signature, warning = "a 60 RRSIG A 13 3 60 20300101000000 20200101000000 1 example. AQID", "validate DNSSEC will get SERVFAIL"
+	s := startSession(t)
+	s.run(0, "zone import -dry-run corp.example "+s.file("a 60 A 10.0.0.1\n"+signature), warning)
+	if out := s.run(0, "zone import -dry-run corp.example "+s.file("a 60 A 10.0.0.1\n")); strings.Contains(out, warning) {
+		t.Errorf("importing an unsigned zone printed %q, want no warning", out)
+	}
+	_, primary := s.primary("corp.example.", 7, "a A 10.0.0.1", signature)
+	s.run(0, "zone create "+primary+s.keyFile(testSecret)+" corp.example", warning)
+}

@@ -38,6 +38,7 @@ func (p *checker) zones(ctx context.Context) {
 			p.found.Add(condition.Unchecked.Under("zones"), "could not check the records of DNS zone %s: %v", z.Name, err)
 		}
 	}
+	p.signedDelegations(ctx, all)
 }
 
 func (p *checker) zoneRecords(z dnszone.Description, records []dnszone.Record) error {

@@ -72,3 +72,26 @@ func TestZonesAboveTheLimitsOfBIND(t *testing.T) {
 		t.Errorf("zones found %v, want one finding on the 101 records of pool.z", findings(p.found))
 	}
 }
+
+func TestZoneWithDSRecord(t *testing.T) {
+	for _, c := range []struct{ settings, explanation, want string }{
+		{"", `{"Answer":";; ANSWER SECTION:\nz. 60 IN DS 1 13 2 00\n"}`, "the parent of DNS zone z has a DS record"},
+		{"", `{"Status":"SERVFAIL"}`, "could not look up the DS record"},
+		{"", `{"Answer":";z. IN DS\n. 60 IN SOA a. b. 1 1 1 1 1\n"}`, "[]"},
+		{"", `{"Answer":"z. 60 IN CNAME y.\ny. 60 IN DS 1 13 2 00\n"}`, "[]"},
+		{`,"Forward":{"Servers":["127.0.0.1"]}`, `{"Answer":"z. 60 IN DS 1 13 2 00\n"}`, "[]"},
+	} {
+		commandtest.Answering(t, map[string]string{
+			"/v1/dns/zones": `[{"Name":"z"` + c.settings + `}]`, "/v1/dns/zones/z/records": "{}", "/v1/internal/dns/explain/z/DS": c.explanation,
+		})
+		client, err := api.NewClient(api.DefaultConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := &checker{client: client, hasLeader: true, self: map[string]map[string]any{}}
+		p.zones(t.Context())
+		if got := fmt.Sprint(p.found); !strings.Contains(got, c.want) {
+			t.Errorf("with %s, zones found %s, want %s", c.explanation, got, c.want)
+		}
+	}
+}

@@ -52,6 +52,7 @@ type File struct {
 	Zone    string
 	Format  Format
 	Entries []*Entry
+	Signed  bool // the file has signatures, which are skipped
 
 	byKey    map[dnszone.Key]*Entry
 	records  int

@@ -154,6 +154,7 @@ func (p *parser) record(at Place, st statement, in *scope) (err error) {
 	case err != nil:
 		return err
 	case e.Type.IsSignature():
+		p.Signed = true
 		p.warn(at, "the %s record is skipped, because zones are not signed here; let a secondary sign the zone", e.Type)
 		return nil
 	case !dnszone.Within(e.Name, p.Zone):
