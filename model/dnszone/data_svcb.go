@@ -1,6 +1,7 @@
 package dnszone
 
 import (
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -37,6 +38,18 @@ func (f *fields) serviceBinding() {
 		_, found := slices.BinarySearch(keys, key)
 		f.require(found, "mandatory lists %s, which the record lacks: add that parameter", key)
 	}
+}
+
+// hasMappedHint reports whether the text of a record has an IPv4 address in ipv6hint. BIND accepts the mapped form, but the DNS library
+// cannot unpack it, which would break transfers and updates.
+func (t Type) hasMappedHint(text string) bool {
+	_, hints, _ := strings.Cut(text, "ipv6hint=")
+	hints, _, _ = strings.Cut(hints, " ")
+	mapped := slices.ContainsFunc(strings.Split(strings.Trim(hints, `"`), ","), func(hint string) bool {
+		a, err := netip.ParseAddr(hint)
+		return err == nil && a.Unmap().Is4()
+	})
+	return mapped && (uint16(t) == dns.TypeSVCB || uint16(t) == dns.TypeHTTPS)
 }
 
 // mandatoryKeys consumes the value of the parameter "mandatory".

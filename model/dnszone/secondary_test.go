@@ -86,6 +86,27 @@ func TestRelayWithDiscoveryIsRefused(t *testing.T) {
 	}
 }
 
+func TestBadFields(t *testing.T) {
+	cases := zones.BadFields()
+	// BIND accepts these two.
+	cases[`HTTPS 1 . ipv6hint="::1,::ffff:1.2.3.4" port=1`] = "put it into ipv4hint"
+	cases["CAA 0 issue "+strings.Repeat("a", 1026)] = "more than 1025 bytes"
+	for record, want := range cases {
+		name, text, _ := strings.Cut(record, " ")
+		if _, err := dnszone.Type(dns.StringToType[name]).ParseData(text); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("ParseData of %.60s = %v, want an error with %q", record, err, want)
+		}
+	}
+	zones.Edit(t, updatable(t), "add sub.z CAA 0 issue "+strings.Repeat("a", 1025), "add sub.z CERT IPIX 1 ECC-GOST AQID")
+}
+
+func TestAddressOfISDNStaysWhole(t *testing.T) {
+	const isdn, want = dnszone.Type(dns.TypeISDN), `"1 2" ""`
+	if d, err := isdn.ParseData(`"1 2"`); err != nil || isdn.Text(d) != want {
+		t.Errorf("ParseData of ISDN = %x, %v; want the text %s", d, err, want)
+	}
+}
+
 func TestTypesOfCSYNCInAnyOrder(t *testing.T) {
 	const csync = dnszone.Type(dns.TypeCSYNC)
 	if d, err := csync.ParseData("66 3 A AAAA NS"); err != nil || csync.Text(d) != "66 3 A NS AAAA" {

@@ -119,11 +119,14 @@ func (t Type) Text(d Data) string {
 	}
 	rr := t.rr(".", 0, d)
 	text := strings.TrimPrefix(rr.String(), rr.Header().String())
-	switch rr.(type) {
+	switch rr := rr.(type) {
+	case *dns.CERT:
+		text = certificateText(rr, text)
 	case *dns.A, *dns.CNAME, *dns.PTR, *dns.NS:
 		return text
 	}
-	if again, err := t.ParseData(text); err != nil || !bytes.Equal(again, d) { // the library cannot print all data
+	again, err := t.ParseData(text)
+	if err != nil || !bytes.Equal(again, d) || t.tooLongForRelease6(text) { // the library cannot print all data
 		return strings.TrimSpace(fmt.Sprintf(`\# %d %x`, len(d), d))
 	}
 	return text
@@ -156,15 +159,24 @@ func (t Type) ParseDataIn(text, origin string) (Data, error) {
 	if err := checkEscapes(text); err != nil {
 		return nil, bad(err)
 	}
-	p := dns.NewZoneParser(strings.NewReader(". 0 IN "+as.String()+" "+t.respell(text)+"\n"), origin, "")
+	rest, value, err := t.cutValue(text)
+	if err != nil {
+		return nil, bad(err)
+	}
+	p := dns.NewZoneParser(strings.NewReader(". 0 IN "+as.String()+" "+t.respell(rest)+"\n"), origin, "")
 	rr, ok := p.Next()
 	switch {
 	case p.Err() != nil && uint16(t) == dns.TypeA:
 		return nil, bad("write an IPv4 address, such as 192.0.2.1")
 	case p.Err() != nil && uint16(t) == dns.TypeAAAA:
 		return nil, bad("write an IPv6 address, such as 2001:db8::1")
+	case p.Err() != nil && t.hasMappedHint(text):
+		return nil, bad("the servers cannot store an IPv4 or IPv4-mapped address in ipv6hint; put it into ipv4hint")
 	case p.Err() != nil:
 		why, _, _ := strings.Cut(strings.TrimPrefix(p.Err().Error(), "dns: "), " at line: ")
+		if strings.HasPrefix(why, ": ") { // the library drops the reason for a parameter of SVCB or HTTPS
+			why = "a parameter has no valid value"
+		}
 		if field, ok := strings.CutPrefix(why, "bad "+as.String()+" "); ok {
 			why = "it has no valid " + field
 		}
@@ -174,6 +186,12 @@ func (t Type) ParseDataIn(text, origin string) (Data, error) {
 	case p.Comment() != "":
 		return nil, bad("a semicolon would begin a comment; put the text into quotes")
 	}
+	if err := t.checkFields(text); err != nil {
+		return nil, bad(err)
+	}
+	if strings.Contains(text, `\#`) && isGeneric(wordsOf(text)) { // the library has unpacked the data
+		EscapeBackslashes(rr)
+	}
 	if csync, ok := rr.(*dns.CSYNC); ok {
 		slices.Sort(csync.TypeBitMap) // the library can pack only a sorted list of types
 	}
@@ -181,7 +199,7 @@ func (t Type) ParseDataIn(text, origin string) (Data, error) {
 	if err != nil {
 		return nil, bad(err)
 	}
-	return d, nil
+	return append(d, value...), nil
 }
 
 // DataOf returns the data of rr in wire format. Packing modifies the header of rr.

@@ -1,7 +1,9 @@
 package dnszone
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,37 +34,51 @@ func (t Type) respell(text string) string {
 		change = respellLocation
 	case dns.TypeNAPTR:
 		change = quoteNAPTR
+	case dns.TypeCERT:
+		change = respellCertificate
+	case dns.TypeISDN:
+		change = addSubaddress
 	case dns.TypeX25, dns.TypeGPOS:
 		change = unquote
 	case dns.TypeDS, dns.TypeCDS, dns.TypeDLV, dns.TypeTA:
-		change = func(words []string) []string { return numberThird(words, dns.StringToHash) }
+		change = func(words []string) []string { return numberHash(numberAlgorithm(words, 1)) }
 	case dns.TypeDNSKEY, dns.TypeCDNSKEY, dns.TypeKEY, dns.TypeRKEY:
-		change = func(words []string) []string { return numberThird(words, dns.StringToAlgorithm) }
+		change = func(words []string) []string { return numberAlgorithm(words, 2) }
 	default:
 		return text
 	}
 	words := wordsOf(text)
-	if len(words) == 0 || words[0] == `\#` {
+	if len(words) == 0 || isGeneric(words) {
 		return text
 	}
 	return strings.Join(change(words), " ")
 }
 
-// wordsOf divides data at its spaces, and keeps quotes and escapes. It returns nil if the data has parentheses or a comment.
+// wordsOf divides data into its fields, and keeps quotes and escapes. It returns nil if the data has a comment, or an unmatched quote or
+// parenthesis.
 func wordsOf(text string) (words []string) {
-	start, quoted := 0, false
+	start, depth, quoted := 0, 0, false
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '\\':
 			i++
+		case c == '"' && quoted:
+			words, start, quoted = append(words, text[start:i+1]), i+1, false
 		case c == '"':
-			quoted = !quoted
+			words, start, quoted = append(words, text[start:i]), i, true
 		case quoted:
-		case c == '(', c == ')', c == ';':
+		case c == ';', c == ')' && depth == 0:
 			return nil
+		case c == '(':
+			words, start, depth = append(words, text[start:i]), i+1, depth+1
+		case c == ')':
+			words, start, depth = append(words, text[start:i]), i+1, depth-1
 		case c == ' ', c == '\t':
 			words, start = append(words, text[start:i]), i+1
 		}
+	}
+	if quoted || depth > 0 {
+		return nil
 	}
 	return slices.DeleteFunc(append(words, text[start:]), func(word string) bool { return word == "" })
 }
@@ -114,13 +130,51 @@ func unquote(words []string) []string {
 	return words
 }
 
-// numberThird replaces a mnemonic in the third field, such as SHA-256, by its number.
-func numberThird(words []string, numbers map[string]uint8) []string {
+// addSubaddress gives an ISDN record an empty subaddress if it has none. The library would divide the address at a space.
+func addSubaddress(words []string) []string {
+	if len(words) == 1 {
+		return append(words, `""`)
+	}
+	return words
+}
+
+// numberHash replaces the mnemonic of a DS record's digest type, such as SHA-256, by its number.
+func numberHash(words []string) []string {
 	if len(words) < 3 {
 		return words
 	}
-	if n, ok := numbers[strings.Replace(strings.ToUpper(words[2]), "SHA-", "SHA", 1)]; ok {
+	if n, ok := dns.StringToHash[strings.Replace(strings.ToUpper(words[2]), "SHA-", "SHA", 1)]; ok {
 		words[2] = strconv.Itoa(int(n))
 	}
 	return words
+}
+
+// numberAlgorithm replaces the mnemonic of a DNSSEC algorithm in words[at] by its number.
+func numberAlgorithm(words []string, at int) []string {
+	if at >= len(words) {
+		return words
+	}
+	name := strings.ToUpper(words[at])
+	ofBIND := map[string]uint8{"NSEC3DSA": dns.DSANSEC3SHA1, "NSEC3RSASHA1": dns.RSASHA1NSEC3SHA1, "ECCGOST": dns.ECCGOST}
+	if n := cmp.Or(dns.StringToAlgorithm[name], ofBIND[name]); n != 0 {
+		words[at] = strconv.Itoa(int(n))
+	}
+	return words
+}
+
+// respellCertificate accepts the mnemonics of a CERT record in any case. The library misspells IPKIX (RFC 4398, section 2.1).
+func respellCertificate(words []string) []string {
+	words[0] = strings.ToUpper(words[0])
+	if words[0] == "IPKIX" {
+		words[0] = dns.CertTypeToString[dns.CertIPIX]
+	}
+	return numberAlgorithm(words, 2)
+}
+
+// certificateText prints a CERT record with numbers if BIND does not know one of the library's mnemonics.
+func certificateText(rr *dns.CERT, usual string) string {
+	if rr.Type != dns.CertIPIX && !strings.Contains(dns.AlgorithmToString[rr.Algorithm], "-") {
+		return usual
+	}
+	return fmt.Sprintf("%d %d %d %s", rr.Type, rr.KeyTag, rr.Algorithm, rr.Certificate)
 }

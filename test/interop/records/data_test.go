@@ -107,6 +107,11 @@ func TestSpellingsAsBIND(t *testing.T) {
 			t.Errorf("loading %s gave %v and\n%s\nwant\n%s", c.Written, err, written, usual)
 		}
 	}
+	for record := range zones.BadFields() {
+		if _, err := load("a " + record); err == nil {
+			t.Errorf("BIND takes %s", record)
+		}
+	}
 	for _, line := range zones.BadEscapes() {
 		if _, err := load(line); err == nil {
 			t.Errorf("BIND takes %s", line)
