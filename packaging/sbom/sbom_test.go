@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -47,6 +48,9 @@ func TestWrite(t *testing.T) {
 	got := map[string]string{}
 	for _, c := range *bom.Components {
 		got[c.Name] = (*c.Licenses)[0].License.ID
+		if c.Name == "stdlib" && c.Version != runtime.Version() {
+			t.Errorf("the list records Go as %q, want %q", c.Version, runtime.Version())
+		}
 	}
 	if got["github.com/CycloneDX/cyclonedx-go"] != "Apache-2.0" || got["stdlib"] == "" || bom.Metadata.Component.Version != "1.2.3" {
 		t.Errorf("the libraries of %+v are %v", bom.Metadata.Component, got)
