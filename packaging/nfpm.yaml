@@ -43,6 +43,8 @@ overrides:
     recommends: [ca-certificates, iproute2]
     suggests: [bind9-dnsutils, nftables]
   rpm:
+    scripts:
+      preinstall: scripts/before-install-rpm.sh
     depends: [shadow-utils, util-linux]
     recommends: [ca-certificates, iproute]
     suggests: [bind-utils, nftables]

@@ -23,6 +23,20 @@ for dir in /var/lib/consul /var/lib/consul-snapshots /var/lib/consul-identity; d
 	[ -d "$dir" ] || install -d -m 0700 -o consul -g consul "$dir"
 done
 
+# Put back what before-install-rpm.sh has noted. The file comes first, while only root can replace it by a link.
+notes=/run/consul-rpm
+if [ -n "$upgrade" ] && [ -s $notes/directory ]; then
+	reset="$(stat -L -c '%u %a' /etc/consul.d) $(stat -c '%u:%g %A %h' /etc/consul.d/agent.hcl 2>/dev/null || true)"
+	if [ "$reset" = '0 750 0:0 -rw-r----- 1' ] && read -r owner mode kind _ <$notes/file && [ "$kind" = regular ]; then
+		chown "$owner" /etc/consul.d/agent.hcl
+		chmod "$mode" /etc/consul.d/agent.hcl
+	fi
+	read -r owner mode <$notes/directory
+	chown "$owner" /etc/consul.d
+	chmod "$mode" /etc/consul.d
+fi
+[ ! -d $notes ] || rm -r $notes
+
 # share FILE lets the agent read a file that belongs to root:root.
 share='[ "$(stat -L -c %U:%G "$1")" = root:root ] || exit 0; chgrp consul "$1"; [ -n "$upgrade" ] || chmod g+rX "$1"'
 # share_exactly PATH is share for a path that the agent's user may be able to replace, even while this script runs. It opens the

@@ -125,6 +125,10 @@ func TestRPM(t *testing.T) {
 	all[0].run(`rpm -i --nodeps /srv/consul.rpm | grep 'consul is installed'
 		[ "$(stat -c %U:%a /var/lib/consul) $(stat -c %G /etc/consul.d/agent.hcl)" = 'consul:700 consul' ]
 		[ "$(systemctl is-active consul)" = inactive ]
+		chown consul /etc/consul.d; chmod 2770 /etc/consul.d
+		rpm --reinstall --nodeps /srv/consul.rpm
+		[ "$(stat -c %U:%G:%a /etc/consul.d)" = consul:consul:2770 ]
+		chown root /etc/consul.d; chmod 00750 /etc/consul.d
 		consul init -resolver`)
 	all[1].run("rpm -i --nodeps /srv/consul-former.rpm && consul init -resolver")
 	all[1].upgrade("rpm -U --nodeps /srv/consul.rpm")
