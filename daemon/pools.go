@@ -39,7 +39,7 @@ func (d *Daemon) newPools() *pools.Pools {
 		ServersSet:  func() { d.leaves.RetryAgent() },
 		NewServer:   func() { d.local.SyncNow() },
 		GaveUp:      d.finish,
-		DialWAN:     func(ctx context.Context, addr string) (net.Conn, error) { return d.mux.DialGossip(ctx, addr) },
+		DialGossip:  func(ctx context.Context, addr string) (net.Conn, error) { return d.mux.DialGossip(ctx, addr) },
 	}
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon

@@ -39,8 +39,8 @@ type Config struct {
 type Deps struct {
 	Logger  *zap.Logger
 	Network gossip.Network // nil uses the machine's network
-	// DialWAN opens the WAN pool's TCP connections if Network is nil.
-	DialWAN func(ctx context.Context, addr string) (net.Conn, error)
+	// DialGossip opens the pools' TCP connections if Network is nil.
+	DialGossip func(ctx context.Context, addr string) (net.Conn, error)
 	// Lookup resolves host names; nil uses the system's resolver.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 	// Expand evaluates go-sockaddr templates.
@@ -159,7 +159,7 @@ func (p *Pools) Open(ctx context.Context) (err error) {
 	}
 	pool, err := lan.New(cfg, lan.Deps{
 		Requests: p.requests(),
-		Unsynced: p.deps.Unsynced, Logger: p.log, Network: p.deps.Network, Lookup: p.deps.Lookup, Expand: p.deps.Expand,
+		Unsynced: p.deps.Unsynced, Logger: p.log, Network: p.network(), Lookup: p.deps.Lookup, Expand: p.deps.Expand,
 		Sync: p.deps.Sync, Beacon: p.deps.Beacon, MayBeCopy: p.deps.MayBeCopy,
 	})
 	if err != nil {
@@ -346,4 +346,12 @@ func (p *Pools) SetVerify(incoming, outgoing bool) {
 	if pool := p.WAN(); pool != nil {
 		pool.SetVerify(incoming, outgoing)
 	}
+}
+
+// network returns the network of both pools.
+func (p *Pools) network() gossip.Network {
+	if p.deps.Network != nil {
+		return p.deps.Network
+	}
+	return gossip.SystemNetwork(p.deps.DialGossip)
 }

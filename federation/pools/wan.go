@@ -27,12 +27,8 @@ func (p *Pools) openWAN(ctx context.Context) error {
 	if !p.inWAN() {
 		return nil
 	}
-	network := p.deps.Network
-	if network == nil {
-		network = gossip.SystemNetwork(p.deps.DialWAN)
-	}
 	pool, err := wan.New(p.cfg.WAN, wan.Deps{
-		Logger: p.log, Network: network, Lookup: p.deps.Lookup, Expand: p.deps.Expand, Cluster: p.deps.Cluster,
+		Logger: p.log, Network: p.network(), Lookup: p.deps.Lookup, Expand: p.deps.Expand, Cluster: p.deps.Cluster,
 		OwnServers: func() []gossip.ServerMember { return p.lan.Load().Servers() }, Paths: p.deps.Paths, Ledger: p.deps.Ledger,
 		MayBeCopy: p.deps.MayBeCopy,
 	})

@@ -82,7 +82,7 @@ var (
 	}
 	LargePacketsDropped = Problem{
 		Code: "large-packets-dropped", Topic: "wan", Severity: Degraded,
-		Meaning: "A path to another datacenter silently drops large packets.",
+		Meaning: "A server's path to another agent silently drops large packets.",
 		Remedy:  do(`let ICMP "packet too big" pass the firewalls, or lower the MTU of the route at both ends`),
 	}
 	RemoteNamesRefused = Problem{

@@ -36,7 +36,7 @@ type sockets interface {
 	examine(c net.Conn) (open, repeating bool)
 }
 
-// Dialer makes TCP connections to other datacenters. It sends no probes while its connections work. It measures the path MTU to a
+// Dialer makes TCP connections to other agents. It sends no probes while its connections work. It measures the path MTU to a
 // host when a connection has ended, or keeps retransmitting a segment.
 type Dialer struct {
 	sockets sockets
@@ -215,7 +215,7 @@ func (d *Dialer) measure(p *path) {
 	reported := d.problems()
 	p.size = size
 	if size == 0 {
-		d.log.Info("the path to a remote server carries full packets again", zap.String("address", addr))
+		d.log.Info("the path to another agent carries full packets again", zap.String("address", addr))
 		return
 	}
 	if problem := p.problem(); !slices.Contains(reported, problem) { // warn only once for all servers of a datacenter
@@ -248,7 +248,7 @@ func (d *Dialer) problems() (all []condition.FederationProblem) {
 
 func (p *path) problem() condition.FederationProblem {
 	return condition.FederationProblem{Code: condition.LargePacketsDropped.Code, Datacenter: p.datacenter, Text: fmt.Sprintf(
-		"the path to %s silently drops packets of more than %d bytes, so this server uses smaller ones: "+
+		"the path to %s silently drops packets of more than %d bytes, so this agent uses smaller ones: "+
 			"let ICMP \"packet too big\" pass the firewalls, or set the MTU of the route to %[2]d at both ends",
 		cmp.Or(p.datacenter, p.host), p.size)}
 }

@@ -92,19 +92,11 @@ type Deps struct {
 	Route func(ctx context.Context, datacenter, addr string) (net.Conn, error)
 }
 
-// tcp implements Network with real TCP sockets.
-type tcp struct{}
-
 func keepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: keepIdle, Interval: keepInterval, Count: keepCount}
 }
 
-func (tcp) Listen(ctx context.Context, addr string) (net.Listener, error) {
+func (across) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	l := net.ListenConfig{KeepAliveConfig: keepAlive()}
 	return l.Listen(ctx, "tcp", addr)
-}
-
-func (tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	d := net.Dialer{KeepAliveConfig: keepAlive()}
-	return d.DialContext(ctx, "tcp", addr)
 }

@@ -39,7 +39,7 @@ type Mux struct {
 
 	misdirected addressSet
 	refusals    refusals
-	sizes       *mtu.Dialer // nil unless this is a server with real TCP
+	sizes       *mtu.Dialer // nil without real TCP
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelCauseFunc

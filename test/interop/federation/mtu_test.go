@@ -200,3 +200,24 @@ func TestMTUIsNotAnOutage(t *testing.T) {
 		}
 	}
 }
+
+// TestMTUWithinADatacenter starts a client agent or a second server behind a path on which even its join stalls.
+func TestMTUWithinADatacenter(t *testing.T) {
+	for _, role := range []string{"-server=false", "-server=true"} {
+		t.Run(role, func(t *testing.T) {
+			n := newNarrowPath(t)
+			n.limit(600, 600)
+			for i, flags := range [][]string{{"-server", "-bootstrap"}, {role, "-retry-join=" + n.hosts[0].Addr().String()}} {
+				h, agent := n.hosts[i], harness.Agent{OwnNetwork: true, Dir: n.rig.Dir()}
+				longName := h.Name() + strings.Repeat("x", 110) // fills the packets of the join
+				flags = append(flags, "-node="+longName, "-bind="+h.Addr().String(), "-data-dir="+filepath.Join(n.dir, h.Name()))
+				n.servers[i] = harness.Good(h.StartCmd(agent.Command(t, flags...)))(t)
+			}
+			n.await(1, "Success", "kv", "put", "large", strings.Repeat("x", 20_000)+"end")
+			n.await(1, "xend", "kv", "get", "-stale", "large")
+			if lines := n.logged(1, "silently drops packets of more than 600 bytes"); len(lines) != 1 {
+				t.Errorf("the agent has logged %q, want one line with the size", lines)
+			}
+		})
+	}
+}
