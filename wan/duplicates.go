@@ -80,6 +80,7 @@ func (p *Pool) admit(m gossip.Member) bool {
 	s := toClusterServer(gossip.ReadAgent(m)) // Pool.check has validated m's tags
 	if !p.removed.admits(s.Datacenter) {
 		p.deps.Logger.Warn(`ignored a server of a datacenter that was removed; use "consul join -wan" to add it again`, zap.String("member", m.Name))
+		p.noteForgotten(s)
 		return false
 	}
 	if m.Name == p.cfg.name() { // m is this server at a former address, or a duplicate server
@@ -246,12 +247,12 @@ func (p *Pool) Unused(dc, cluster string) bool {
 		slices.ContainsFunc(k.duplicates[dc], func(s clusterServer) bool { return s.Cluster == cluster })
 }
 
-// Problems returns one problem for each duplicate cluster.
+// Problems returns one problem for each duplicate cluster, and for each forgotten datacenter that runs.
 func (p *Pool) Problems() (out []condition.FederationProblem) {
 	for _, r := range p.duplicateClusters() {
 		out = append(out, condition.FederationProblem{Code: condition.DuplicateDatacenter.Code, Value: r.datacenter, Datacenter: r.datacenter, Text: r.text})
 	}
-	return out
+	return append(out, p.forgottenProblems()...)
 }
 
 // running returns the servers that are known to be running under the datacenter name dc, but outside the chosen cluster. The caller

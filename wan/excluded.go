@@ -236,13 +236,11 @@ func (p *Pool) watchExcluded(ctx context.Context) {
 // watchDuplicate probes an excluded server until a probe fails or the server's record is removed.
 func (p *Pool) watchDuplicate(ctx context.Context, duplicate clusterServer) {
 	for {
-		probe, cancel := context.WithTimeout(ctx, duplicateProbeTimeout)
-		_, err := p.PingAt(probe, duplicate.Name, duplicate.Addr)
-		cancel()
+		answered := p.answers(ctx, duplicate, duplicateProbeTimeout)
 		if ctx.Err() != nil {
 			return
 		}
-		news, again := p.choices.noteProbe(duplicate, err == nil)
+		news, again := p.choices.noteProbe(duplicate, answered)
 		if news {
 			notify.Signal(p.resync)
 		}

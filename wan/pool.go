@@ -26,6 +26,8 @@ type Pool struct {
 	events  chan gossip.Event
 	nudge   chan struct{}
 
+	forgotten *forgottenServers
+
 	known  *knownServers
 	resync chan struct{} // signals a change of the missing servers
 	joined chan bool     // a server has joined or restarted; true if it is in the local datacenter
@@ -53,7 +55,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	}
 	cfg.Identity.Cluster, cfg.Identity.Origin = deps.Cluster()
 	p := &Pool{
-		cfg: cfg, deps: deps, removed: newRemovedDatacenters(cfg.RemovedPath),
+		cfg: cfg, deps: deps, removed: newRemovedDatacenters(cfg.RemovedPath), forgotten: newForgottenServers(),
 		events: make(chan gossip.Event), nudge: make(chan struct{}, 1),
 	}
 	p.known, p.resync, p.joined = newKnownServers(cfg), make(chan struct{}, 1), make(chan bool, maxKnown)
@@ -105,6 +107,7 @@ func (p *Pool) Open(ctx context.Context) error {
 	p.GoUntilLeave(p.joinOwnServers)
 	p.GoUntilLeave(p.announce)
 	p.GoUntilLeave(p.watchExcluded)
+	p.GoUntilLeave(p.watchForgotten)
 	p.GoUntilLeave(p.serveRechecks)
 	if p.deps.Paths != nil {
 		p.deps.Paths.SetPool(p.Pool)
@@ -347,8 +350,8 @@ func (p *Pool) joinMissing(ctx context.Context) {
 }
 
 // Join contacts the given addresses, which use the retry_join_wan format. It returns how many
-// responded, and an error only if none did. Any removed datacenter reached this way is
-// readmitted on all servers.
+// responded, and an error if none did or if the other datacenters shut this server out.
+// Any removed datacenter reached this way is readmitted on all servers.
 func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 	p.removed.beginJoin()
 	n, err := p.AgentPool.Join(ctx, items)
@@ -361,6 +364,8 @@ func (p *Pool) Join(ctx context.Context, items []string) (int, error) {
 	if len(back) > 0 {
 		p.deps.Logger.Info("datacenters that were removed have joined the WAN pool again", zap.Strings("datacenters", back))
 		p.broadcast()
+	} else if err == nil {
+		err = p.checkAdmitted(ctx)
 	}
 	return n, err
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Problems returns a problem for each duplicate cluster, which is a second cluster with the name of a known datacenter. It also
-// returns one for each missing site.
+// returns one for each missing site, and for each forgotten datacenter that runs.
 func (p *Pools) Problems() (problems []condition.FederationProblem) {
 	if pool := p.wan.Load(); pool != nil {
 		problems = pool.Problems()

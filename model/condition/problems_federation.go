@@ -6,7 +6,7 @@ func federationGroup() Group {
 		RemotePortNotForwarded, NoReturnPath, LinkFails, LargePacketsDropped, RemoteNamesRefused, RemoteDataOlder,
 		DuplicateDatacenter, ReplicationFails, ReplicationStopped, PrimaryLostData, PromotionNotFollowed, ChangesSaved,
 		ChangesUnsaved, FederationOther, FollowedCertificate, FollowedBlockDiffers, FollowedProblem, FollowedUnreachable,
-		FollowedTokenNarrow, FollowedUnencrypted, FollowedTokenExpires,
+		FollowedTokenNarrow, FollowedUnencrypted, FollowedTokenExpires, ForgottenDatacenterRuns,
 	}}
 }
 
@@ -105,6 +105,11 @@ var (
 		Remedy:  do("stop the servers of the wrong cluster"),
 		OnlyIf:  "the cluster in use is the wrong one",
 		Final:   do("run in another datacenter: %s", cmd{"consul", "federation", "accept", "{DATACENTER}"}),
+	}
+	ForgottenDatacenterRuns = Problem{
+		Code: "forgotten-datacenter-runs", Topic: "wan", Severity: Degraded,
+		Meaning: "A datacenter was forgotten, but a server with its name runs and tries to join.",
+		Remedy:  do("stop its servers, or add it again on a server here: %s", cmd{"consul", "join", "-wan", "{ADDRESS}"}),
 	}
 	ReplicationFails = Problem{
 		Code: "replication-fails", Topic: "wan", Severity: Degraded,

@@ -26,7 +26,7 @@ and rejects them from then on. Other servers stop contacting them, and the
 datacenter's DNS names stop resolving.
 
 Stop or disconnect the datacenter's servers first. To add the datacenter again, join
-one of its servers: consul join -wan ADDRESS.
+one of its servers from a server of another datacenter: consul join -wan ADDRESS.
 
 An enrolled site stays enrolled. Its certificates and tokens remain valid, no new site
 can take its name, and it may return by itself when its servers start. If it is gone

@@ -178,3 +178,22 @@ func secondClusterJoins(t *testing.T, r *record) {
 		o.seesEnd("1s1", "duplicate-datacenter")
 	})
 }
+
+func forgottenDatacenterReturns(t *testing.T, r *record) {
+	lab.WithSites(t, "1s1 2s1", nil, func(s *lab.Sites) {
+		o := &operator{s.Cluster, r, lab.RootToken}
+		o.Down("2s1")
+		s.Eventually(2*time.Minute, "dc2 is forgotten", func() error {
+			exit, output := o.try("1s1", "consul federation forget dc2")
+			return lab.Unless(exit == 0, "%s", output)
+		})
+		s.Add(lab.Spec{Key: "9s1", Server: true, Expect: 1, Flags: []string{"-datacenter=dc2", "-retry-join-wan=1s1"}})
+		o.Up("9s1")
+		join := o.sees("1s1", "forgotten-datacenter-runs").command("consul join")
+		_, output := o.try("9s1", "consul join -wan "+o.Nodes["1s1"].IP)
+		wantText(o.T, output, "Failed to join", join)
+		o.run("1s1", join)
+		o.seesEnd("1s1", "forgotten-datacenter-runs")
+		s.Eventually(20*time.Second, "dc2 is back", s.Answers("1s1", "consul.service.dc2", "NOERROR "+o.Nodes["9s1"].IP))
+	})
+}

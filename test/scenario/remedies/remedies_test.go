@@ -51,6 +51,7 @@ var scenarios = []struct {
 	{"primary server leads alone", primaryServerLeadsAlone, "", "remote-data-older changes-saved"},
 	{"former primary returns", formerPrimaryReturns, "promotion-not-followed changes-saved", ""},
 	{"promoted datacenter loses data", promotedDatacenterLosesData, "primary-lost-data", ""},
+	{"forgotten datacenter returns", forgottenDatacenterReturns, "forgotten-datacenter-runs", ""},
 	{"second cluster joins", secondClusterJoins, "duplicate-datacenter", ""},
 }
 
