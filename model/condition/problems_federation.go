@@ -14,7 +14,7 @@ var (
 	DatacenterLost = Problem{
 		Code: "datacenter-lost", Topic: "wan", Severity: Down,
 		Meaning: "No current names come from a datacenter, so failover passes over it.",
-		Follows: []Code{"hub-lost"},
+		Follows: []Code{"changes-unconfirmed", "root-withheld", "hub-lost"},
 		Remedy: do(`run "%s" on its servers, and start those that are stopped; if they are healthy, "%s" on a server here checks the path`,
 			cmd{"consul", "status"}, cmd{"consul", "doctor"}),
 		OnlyIf: "it is gone for good",
@@ -23,6 +23,7 @@ var (
 	DatacenterStale = Problem{
 		Code: "datacenter-stale", Topic: "wan", Severity: Degraded,
 		Meaning: "The names of a datacenter are stale, or were until a moment ago.",
+		Follows: []Code{"changes-unconfirmed", "root-withheld"},
 		Remedy:  do("check the servers there and the network path to them: %s", cmd{"consul", "federation", "status"}),
 	}
 	DatacenterRecovering = Problem{
@@ -33,6 +34,7 @@ var (
 	HubLost = Problem{
 		Code: "hub-lost", Topic: "wan", Severity: Down,
 		Meaning: "A branch has no current names from any other datacenter.",
+		Follows: []Code{"root-withheld"},
 		Remedy: do("check the hub's servers, and the path to their server port; if they have new addresses, run on a server of this branch: %s",
 			cmd{"sudo", "consul", "join", "-wan", "ADDRESS"}),
 		OnlyIf: "the hub was revoked or is gone for good",
@@ -42,6 +44,7 @@ var (
 	SiteMissing = Problem{
 		Code: "site-missing", Topic: "wan", Severity: Degraded,
 		Meaning: "A site is enrolled, but none of its servers is in the WAN pool.",
+		Follows: []Code{"changes-unconfirmed", "root-withheld"},
 		Remedy:  do("start its servers; if they run, run there with the address of a server here: %s", cmd{"sudo", "consul", "join", "-wan", "ADDRESS"}),
 		OnlyIf:  "the site is gone for good",
 		Final:   do("run: %s", cmd{"consul", "revoke", "-site={SITE}"}),
@@ -78,6 +81,7 @@ var (
 	LinkFails = Problem{
 		Code: "link-fails", Topic: "wan", Severity: Degraded,
 		Meaning: "A link between two sites is down, or is refused.",
+		Follows: []Code{"changes-unconfirmed", "root-withheld"},
 		Remedy:  do("remove the cause that the message gives; the link then returns by itself"),
 	}
 	LargePacketsDropped = Problem{
@@ -114,7 +118,7 @@ var (
 	ReplicationFails = Problem{
 		Code: "replication-fails", Topic: "wan", Severity: Degraded,
 		Meaning: "A secondary datacenter cannot copy from the primary.",
-		Follows: []Code{"datacenter-lost", "hub-lost"},
+		Follows: []Code{"root-withheld", "datacenter-lost", "hub-lost"},
 		Remedy:  do("check the path to the primary datacenter, and read the log of the secondary's leader"),
 	}
 	ReplicationStopped = Problem{

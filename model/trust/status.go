@@ -97,7 +97,7 @@ func (s *Status) claimConditions() (l condition.List) {
 		return "the same command with -discard"
 	}
 	for _, u := range s.Unconfirmed {
-		l.Add(condition.ChangesUnconfirmed.With(u.Code, s.Machine.Name, revoke(u.Server, u.Datacenter)),
+		l.Add(condition.ChangesUnconfirmed.With(u.Code, s.Machine.Name, revoke(u.Server, u.Datacenter)).About(u.Datacenter),
 			"server %s of %s has missed a new root, so these changes that it knows have no effect: %s",
 			u.Server, u.Datacenter, strings.Join(u.Changes, "; "))
 	}
