@@ -163,6 +163,11 @@ type heldError struct{ server, datacenter string }
 
 func (e heldError) Error() string { return fmt.Sprintf("server %s of %s", e.server, e.datacenter) }
 
+func isHold(err error) bool {
+	_, held := errors.AsType[heldError](err)
+	return held
+}
+
 // staleRefusal is a refusal by a peer that is behind. It says nothing about this machine, because that peer may follow a thief.
 type staleRefusal struct{ trust.StaleRefusal }
 
@@ -172,9 +177,8 @@ func (e staleRefusal) Error() string {
 
 // isObstacle reports whether an exchange has failed for a reason that the status must show, although it is no valid refusal.
 func isObstacle(err error) bool {
-	_, held := errors.AsType[heldError](err)
 	_, refused := errors.AsType[staleRefusal](err)
-	return held || refused
+	return isHold(err) || refused
 }
 
 // unconfirmed describes the claims for the status.

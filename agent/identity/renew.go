@@ -414,8 +414,14 @@ func (k *Keeper) noteExchange(datacenter string, err error) {
 			k.log.Warn(`could not exchange ledgers, because one side has missed a new root; run "consul status"`, zap.Error(err))
 		}
 		k.obstacles[datacenter] = err
+		if isHold(err) && datacenter != k.State().Self.Site.Datacenter { // it has learned of this server since it refused it
+			delete(k.refusals, datacenter)
+		}
 	case errors.Is(err, fault.Denied) && k.refusals[datacenter] == "":
 		k.refusals[datacenter] = err.Error()
+		if isHold(k.obstacles[datacenter]) { // a revocation has ended the hold
+			delete(k.obstacles, datacenter)
+		}
 		k.log.Error("the servers refuse this machine's identity", zap.Error(err))
 	default:
 		k.log.Debug("could not renew this machine's identity; retrying", zap.String("datacenter", datacenter), zap.Error(err))

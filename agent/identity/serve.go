@@ -32,6 +32,8 @@ func (k *Keeper) Serve(ctx context.Context, c *tls.Conn) error {
 			return nil, fault.Newf(fault.Unavailable, "it is starting: try again")
 		case in.Secret != nil:
 			return k.enrol(ctx, c.RemoteAddr().String(), chain[0], in)
+		case unknown != nil && !in.Inquiry && k.State().AwaitsConfirmation(chain):
+			return &enroll.Answer{Ledger: new(trust.Ledger), Held: true}, nil
 		case unknown != nil:
 			return nil, unknown
 		case in.Inquiry && peer.Server:

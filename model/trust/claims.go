@@ -197,3 +197,18 @@ func (id *Identity) HoldsSite(site Site) bool {
 	}
 	return false
 }
+
+// AwaitsConfirmation reports whether the peer that has presented chain is a server of another site, whose enrolment is among the
+// unconfirmed claims. That is no reason to trust the peer.
+func (id *Identity) AwaitsConfirmation(chain []*x509.Certificate) bool {
+	peer := claimOf(chain)
+	if peer == nil || peer.Site == id.Self.Site || id.Ledger.IsRevoked(peer) {
+		return false
+	}
+	for _, c := range id.Unconfirmed {
+		if m := c.Servers[peer.ID()]; m != nil && m.Revoked.IsZero() {
+			return true
+		}
+	}
+	return false
+}

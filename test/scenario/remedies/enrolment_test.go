@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/httpapi/situation"
+	"consul.internal/model/condition"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/test/harness"
@@ -82,9 +84,48 @@ func changesAreConfirmed(t *testing.T, r *record) {
 	})
 }
 
+// newServerIsHeld lets ams enrol a server while it misses a new root. That server meets fra first, which does not know it yet.
+func newServerIsHeld(t *testing.T, r *record) {
+	withFleet(t, r, "", func(f *lab.Fleet, o *operator) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Insist("ams1", "GET /v1/acl/token/self", "")
+		f.Settle()
+		o.Down("fra1")
+		f.Enrol("ams2", trust.Server, "ams")
+		o.await("ams1", "two voters", func(r *situation.Report) bool { return r.Servers.Voters == 2 })
+		o.Down("ams1", "ams2")
+		o.Up("fra1")
+		o.sees("fra1", "datacenter-lost")
+		o.run("fra1", "consul tls ca replace")
+		o.Up("ams2")
+		o.sees("ams2", "machine-refused")
+		o.Up("ams1")
+		seesFirst := func(at string, hold condition.Code) advice {
+			o.await(at, "the hold in the first place", func(r *situation.Report) bool {
+				return has(r, "datacenter-lost") && !has(r, "machine-refused") && r.Causes()[0].Code == hold
+			})
+			return o.sees(at, hold)
+		}
+		seesFirst("ams2", "root-withheld")
+		seesFirst("ams1", "root-withheld")
+		if f.Nodes["ams2"].Identity().Ledger.RootID() == f.Nodes["fra1"].Identity().Ledger.RootID() {
+			o.T.Error("ams2 has the new root before the confirmation")
+		}
+		o.run("fra1", seesFirst("fra1", "changes-unconfirmed").command("consul confirm"))
+		o.seesEnd("fra1", "changes-unconfirmed")
+		o.seesEnd("ams2", "root-withheld")
+	})
+}
+
 func changesAreRejected(t *testing.T, r *record) {
 	withFleet(t, r, "", func(f *lab.Fleet, o *operator) {
-		o.run("fra1", missNewRoot(f, o).onlyIf("you have not").command("consul revoke"))
+		revoke := missNewRoot(f, o).onlyIf("you have not").command("consul revoke")
+		o.sees("ams1", "root-withheld")
+		o.sees("fra1", "site-missing", "gone: ") // the hold of ams hides no other site
+		o.run("fra1", revoke)
+		o.await("ams1", "a refusal in place of the hold", func(r *situation.Report) bool {
+			return has(r, "machine-refused") && !has(r, "root-withheld")
+		})
 		o.run("fra1", o.sees("fra1", "site-missing", "gone: ").onlyIf("the site is gone for good").command("consul revoke -site=gone"))
 		o.seesEnd("fra1", "changes-unconfirmed", "site-missing")
 	})

@@ -36,6 +36,7 @@ var scenarios = []struct {
 	{"only machine shuts down", onlyMachineShutsDown, "machine-absent", "service-vanished alias-without-target"},
 	{"alias fails over", aliasFailsOver, "", ""},
 	{"changes are confirmed", changesAreConfirmed, "changes-unconfirmed root-withheld", ""},
+	{"new server is held", newServerIsHeld, "changes-unconfirmed root-withheld", ""},
 	{"changes are rejected", changesAreRejected, "changes-unconfirmed site-missing", ""},
 	{"site forgets revocation", siteForgetsRevocation, "site-put-back", ""},
 	{"site forgets root", siteForgetsRoot, "", "root-forgotten server-put-back"},
