@@ -9,6 +9,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/generic"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 )
@@ -24,6 +25,10 @@ func (s *Server) listObjects(ctx context.Context, in *rpc.ObjectListRequest) (*r
 			return 0, err
 		}
 		index, all := s.Store.State().Objects(ws, in.Kind)
+		if in.Kind == trust.KindMachines && len(all) > 0 {
+			tokens, present := s.Enrolment.WithPresentServices(ws, all)
+			index, all = max(index, tokens), present
+		}
 		out.Objects = all
 		return index, nil
 	})

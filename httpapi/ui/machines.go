@@ -22,6 +22,7 @@ const machinesInterval = 10 * time.Second
 type machineRow struct {
 	*trust.Machine
 	State, Verdict string // the style and the text of its badge
+	Remote         bool   // it belongs to another datacenter, which alone knows its services
 }
 
 func (r machineRow) Role() string {
@@ -93,7 +94,8 @@ func machines(c *call, pg *page) error {
 
 func (d *machinesData) listMachines(c *call, pg *page, all []*trust.Machine) {
 	for _, m := range all {
-		if r := (machineRow{Machine: m}); matches(d.Search, m.Name, r.Role(), m.Site.Datacenter, m.Invitation) || matches(d.Search, m.Services...) {
+		r := machineRow{Machine: m, Remote: !catalog.EqualFold(m.Site.Datacenter, c.dc)}
+		if matches(d.Search, m.Name, r.Role(), m.Site.Datacenter, m.Invitation) || matches(d.Search, m.Services...) {
 			d.Machines = append(d.Machines, r)
 		}
 	}

@@ -36,7 +36,7 @@ type Machine struct {
 	Server     bool     `json:",omitempty"`
 	Key        string   // the KeyID of the machine's key
 	Invitation string   `json:",omitempty"` // the ID of the invitation that the machine has used
-	Services   []string `json:",omitempty"` // the services that the invitation lets it register
+	Services   []string `json:",omitempty"` // what the invitation let it register; lists show the present rights instead
 	Accessors  Tokens
 	Epoch      Epoch `json:",omitempty"` // of its site, when the machine was recorded
 	Enrolled   time.Time

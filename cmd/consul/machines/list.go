@@ -43,6 +43,7 @@ unknown if the machine's datacenter does not answer, or if your token lacks node
 			return cmp.Or(cmp.Compare(a.Site.Datacenter, b.Site.Datacenter), cmp.Compare(a.Name, b.Name))
 		})
 		if *asJSON {
+			readServices(c, client, all)
 			return c.JSON(all, "    ")
 		}
 		health := readHealth(client, all)
