@@ -176,6 +176,8 @@ func (r *Restore) compareEntries(ctx context.Context, k Kind) (*Plan, error) {
 			c.Action, c.Detail = Skip, "the archive has no global tokens, as in a secondary without token replication"
 		case k.Name == "tokens" && c.Action == Create && !r.Force:
 			c.Action, c.Detail = Skip, "it was deleted, perhaps to revoke it; -force brings it back"
+		case c.Action == Update && changesRights(k.Name, c):
+			c.Detail = sentences(c.Detail, "the archive's rights return, including any that were withdrawn since")
 		case k.Name == "auth-methods" && c.Action == Extra:
 			c.Detail = "its binding rules and the tokens of its logins go with it"
 		case c.Action == Extra && (k.Name == "policies" || k.Name == "roles"):
@@ -192,6 +194,15 @@ func (r *Restore) compareEntries(ctx context.Context, k Kind) (*Plan, error) {
 		blockTakenNames(p)
 	}
 	return p, nil
+}
+
+// changesRights reports whether an update changes what an ACL object grants, or to whom. Even a removal can widen the rights, because
+// a policy can deny.
+func changesRights(kind string, c *Change) bool {
+	isACL := slices.Contains([]string{"policies", "roles", "auth-methods", "binding-rules", "tokens"}, kind)
+	return isACL && slices.ContainsFunc(c.from.body.differing(c.to.body), func(field string) bool {
+		return !slices.Contains([]string{"Name", "DisplayName", "Description"}, field)
+	})
 }
 
 // neededByToken returns the IDs of this command's ACL token and of the roles and policies that grant its rights.
