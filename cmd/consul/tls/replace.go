@@ -22,6 +22,7 @@ It needs a global token with acl:write and operator:write. See docs/guides/enrol
 			Tokens   bool
 			Warnings []string
 		}
+		warnings := release5Warnings(client) // a new root interrupts the connections, so ask first
 		if _, err := client.Raw().Write("/v1/enrolment/replace-root", struct{ Tokens bool }{*tokens}, &out, nil); err != nil {
 			return command.Failure("Error replacing the root: %s", err)
 		}
@@ -32,7 +33,7 @@ It needs a global token with acl:write and operator:write. See docs/guides/enrol
 			return command.Failure("Error: the machines keep their tokens, because this agent or a server runs release 0.4.0: upgrade it, " +
 				"and repeat this command")
 		}
-		for _, warning := range out.Warnings {
+		for _, warning := range append(warnings, out.Warnings...) {
 			c.Say("Warning: %s.", warning)
 		}
 		c.Say(`Save a snapshot in each datacenter now, because "consul init -restore=FILE" needs one with the new root.`)
