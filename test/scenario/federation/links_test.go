@@ -279,6 +279,9 @@ func TestForgottenSiteDialsAgain(t *testing.T) {
 		s.Eventually(10*time.Second, "the site joins", allAlive(s))
 		s.PlaceEverywhere()
 		s.Now("after the join", allReach(s))
+		if _, err := hub.Join(s.T.Context(), []string{addr}); err != nil {
+			s.T.Errorf("a repeated join over the link: %v", err)
+		}
 	})
 }
 
