@@ -80,14 +80,9 @@ func (all Statuses) validation() (l condition.List) {
 	text := "the recursors' DNSSEC validation is " + strings.Join(parts, ", and ")
 	switch {
 	case len(by[Validating]) > 0 && len(parts) > 1:
-		l.Add(upstreamValidationMixed(), "%s; a forged answer that one recursor rejects may be served from another", text)
+		l.Add(condition.UpstreamValidationMixed, "%s; a forged answer that one recursor rejects may be served from another", text)
 	case len(parts) > 0:
 		l.Pass("upstreams", "%s; the agent itself does not validate", text)
 	}
 	return l
-}
-
-func upstreamValidationMixed() condition.Problem {
-	p := condition.Problem{Code: "upstream-validation-mixed", Topic: "upstreams", Severity: condition.Advice}
-	return p.Detailed("turn on validation at every recursor, or list only those that validate in recursors")
 }

@@ -4,7 +4,7 @@ func dnsGroup() Group {
 	return Group{"DNS", []Problem{
 		DNSDown, DNSStale, DNSOff, NoFullCopy, UpstreamDown, ServerUpstreamDown, UpstreamRefuses, UpstreamIsSelf, ZoneDeleted,
 		AliasWithoutTarget, ZoneUnanswered, RecordRejected, RecordSetLarge, SecondaryZoneOutdated, SecondaryZoneIncomplete,
-		DelegationUncopied,
+		DelegationUncopied, UpstreamValidationMixed, ZoneUnsigned,
 	}}
 }
 
@@ -91,5 +91,15 @@ var (
 		Code: "delegation-uncopied", Topic: "zones", Severity: Advice,
 		Meaning: "A secondary DNS zone delegates names to its own primary.",
 		Remedy:  do(`copy that zone too, with "%s"`, cmd{"consul", "dns", "zone", "create", "-primary={ADDRESS}", "{ZONE}"}),
+	}
+	UpstreamValidationMixed = Problem{
+		Code: "upstream-validation-mixed", Topic: "upstreams", Severity: Advice,
+		Meaning: "Only some of the recursors are known to validate DNSSEC.",
+		Remedy:  do("turn on validation at every recursor, or list only those that validate in recursors"),
+	}
+	ZoneUnsigned = Problem{
+		Code: "zone-unsigned", Topic: "zones", Severity: Advice,
+		Meaning: "Clients that validate DNSSEC reject a DNS zone, because its parent has a DS record for it.",
+		Remedy:  do("let validating resolvers ask a server that signs the zone, or exempt the zone there (unbound: domain-insecure)"),
 	}
 )

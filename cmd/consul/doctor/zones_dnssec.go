@@ -48,7 +48,7 @@ func (p *checker) signedDelegations(ctx context.Context, all []dnszone.Descripti
 			failed = append(failed, fmt.Sprintf("%s: %v", z.Name, errs[i]))
 		}
 		if signed[i] {
-			p.found.Add(zoneUnsigned(), "the parent of DNS zone %s has a DS record for it, but agents do not sign their answers, "+
+			p.found.Add(condition.ZoneUnsigned, "the parent of DNS zone %s has a DS record for it, but agents do not sign their answers, "+
 				"so clients that validate DNSSEC get SERVFAIL for its names", z.Name)
 		}
 	}
@@ -73,9 +73,4 @@ func (p *checker) hasDS(ctx context.Context, z dnszone.Description) (bool, error
 	first, _ := records.Next()
 	_, found := first.(*dns.DS)
 	return found, nil
-}
-
-func zoneUnsigned() condition.Problem {
-	p := condition.Problem{Code: "zone-unsigned", Topic: "zones", Severity: condition.Advice}
-	return p.Detailed("let validating resolvers ask a server that signs the zone, or exempt the zone there (unbound: domain-insecure)")
 }
