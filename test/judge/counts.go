@@ -107,7 +107,12 @@ func (c Counts) String() string {
 	return fmt.Sprintf("%d seeds, %v of fake time\n", c.Seeds, c.Time.Round(time.Second)) +
 		table("faults", c.Faults) + table("commands", c.Commands) + table("acknowledged writes", c.Writes) + table("rare branches", c.Rare) +
 		table("answers of other name servers", c.Outside) + table("answers", c.Forms) + table("demands on answers", c.Rules) +
-		table("uses of exemptions", c.allExemptions()) + table("runs with an exemption, counted for each", c.ExemptedRuns)
+		table("uses of exemptions", c.allExemptions()) + c.Exemptions()
+}
+
+// Exemptions returns a table of the used exemptions, with the number of runs for each.
+func (c Counts) Exemptions() string {
+	return table("exemptions, counted once in each run", c.ExemptedRuns)
 }
 
 // allExemptions returns Exempted with the exemptions that were never used.

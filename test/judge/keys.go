@@ -7,11 +7,13 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"consul.internal/internal/sleep"
+	"consul.internal/model/kv"
 	"consul.internal/test/judge/model"
 )
 
@@ -88,6 +90,7 @@ func (w *world) watchPrefix(ctx context.Context, random *rand.Rand, dc model.Dat
 		return
 	}
 	asked, applied, timedOut := w.now(), agent.Store.Index(), false
+	_, stored := agent.Store.State().Keys().List(nil, watchedPrefix)
 	blocked.Go(func() {
 		_, ok := list(fmt.Sprintf("&index=%s&wait=%s", before.Header().Get("X-Consul-Index"), blockTime))
 		timedOut = ok && w.now() >= asked+blockTime
@@ -96,7 +99,10 @@ func (w *world) watchPrefix(ctx context.Context, random *rand.Rand, dc model.Dat
 	w.whileOpen(func() { w.try(ctx, pick(random, w.all(dc)), change.method, change.path, change.body) })
 	sleep.For(ctx, sceneInterval)
 	after, ok := list("")
-	shown := ok && after.Body.String() != before.Body.String() && agent.Store.Index() > applied
+	// The replies also differ if the server has only just been able to check the token.
+	_, now := agent.Store.State().Keys().List(nil, watchedPrefix)
+	changed := agent.Store.Index() > applied && !slices.EqualFunc(stored, now, (*kv.Entry).Same)
+	shown := ok && changed && after.Body.String() != before.Body.String()
 	if !shown || w.now() > asked+blockTime/2 || !w.lasts(dc, began) {
 		return
 	}

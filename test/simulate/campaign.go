@@ -61,6 +61,8 @@ func (c *campaign) run(ctx context.Context, plans iter.Seq[judge.Plan]) error {
 	err := jobs.Wait()
 	if c.plan == "" {
 		c.say("%s", c.counts)
+	} else {
+		c.say("%s", c.counts.Exemptions())
 	}
 	c.say("%d runs in %v of CPU time, which is %.0f in an hour. The guard has repeated %d.", c.runs, c.cpu.Round(time.Second),
 		float64(c.runs)/max(c.cpu, time.Second).Hours(), c.repeated)

@@ -108,9 +108,9 @@ func exemptionPairs() map[Exemption][]pair {
 		}}, {29.5, 29.4, func(s *story, x float64) {
 			misses(s, 30, client)
 			s.Dials[0].At = second(x)
-		}}, {320, 319, func(s *story, x float64) { // a denial is in memory too
-			s.has(10, dc2, "web")
-			s.says(20, remote)
+		}}, {320, 319, func(s *story, x float64) { // the agent still follows the name
+			s.says(20, remote, in2)
+			s.has(30, dc2, "web")
 			misses(s, x, client)
 		}}},
 		ForwardedAddress: {{40, 20, func(s *story, x float64) {

@@ -33,14 +33,10 @@ func (t *trial) isSecondLookup() bool {
 	return t.memory.missed != nil && t.Asked >= t.memory.missed.Asked+SecondLookup
 }
 
-// hasInMemory reports whether the agent still follows a name that it has answered or denied. Of a prepared query, it keeps only a
-// result with instances.
+// hasInMemory reports whether the agent still follows a name that it has answered. It keeps no subscription for a denied name.
 func (t *trial) hasInMemory() bool {
 	last := t.memory.replied
-	if last == nil || (t.Name.Query && empty(last.Addrs)) {
-		return false
-	}
-	return t.Asked-last.Asked < followLimit && t.undisturbed(last.Asked)
+	return last != nil && notEmpty(last.Addrs) && t.Asked-last.Asked < followLimit && t.undisturbed(last.Asked)
 }
 
 // waitsFor reports whether the answer may have needed a connection. Its handshakes may have begun before the query.
