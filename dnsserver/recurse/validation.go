@@ -66,7 +66,9 @@ func (r *Recursor) probeValidation(ctx context.Context, s *Status) {
 func (all Statuses) validation() (l condition.List) {
 	by := map[Validation][]string{}
 	for _, s := range all {
-		by[s.DNSSEC] = append(by[s.DNSSEC], s.Address.String())
+		if s.Health == Up { // the others have a condition of their own
+			by[s.DNSSEC] = append(by[s.DNSSEC], s.Address.String())
+		}
 	}
 	var parts []string
 	add := func(v Validation, verdict string) {

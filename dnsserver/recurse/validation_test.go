@@ -28,6 +28,7 @@ func TestProbeDNSSEC(t *testing.T) {
 		{root(true), root(true), condition.OK, "is on at " + one + ", " + two + ";"},
 		{root(false), root(false), condition.OK, "is off at " + one + ", " + two + ";"},
 		{root(false), root(true), condition.Advice, "is on at " + two + ", and off at " + one + ";"},
+		{root(true), func(string, *dns.Msg) []*dns.Msg { return nil }, condition.OK, "is on at " + one + ";"},
 		{root(true), says(dns.RcodeServerFailure), condition.Advice, "is on at " + one + ", and unknown at " + two + ";"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
