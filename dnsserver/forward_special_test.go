@@ -132,3 +132,23 @@ func TestPrivateAddressWithoutCatalog(t *testing.T) {
 		t.Errorf("got %s after %d queries to the recursor, want SERVFAIL after none", brief(r), u.questions())
 	}
 }
+
+func TestStillRouted(t *testing.T) {
+	u := startUpstream(t)
+	s, _ := ownNames(t, func(c *Config) { c.Recursion.Upstreams = recursors(u.addr) }, forwardedZone(t, "ad.test", u.addr.String()))
+	wantRouted := func(name, zone string, want bool) {
+		t.Helper()
+		if got := s.stillRouted(dns.Question{Name: name, Qtype: dns.TypeA}, zone); got != want {
+			t.Errorf("stillRouted(%s, %q) = %t, want %t", name, zone, got, want)
+		}
+	}
+	wantRouted("nas.home.arpa.", "", true)
+	wantRouted("dc.ad.test.", "ad.test.", true)
+	wantRouted("dc.ad.test.", "", false)
+	cfg := s.live.Load().cfg
+	cfg.KeepPrivateNames = true
+	if err := s.Reload(cfg); err != nil {
+		t.Fatal(err)
+	}
+	wantRouted("nas.home.arpa.", "", false)
+}

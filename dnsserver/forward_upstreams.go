@@ -3,6 +3,9 @@ package dnsserver
 import (
 	"context"
 
+	"github.com/miekg/dns"
+
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/internal/metrics"
 )
@@ -26,6 +29,12 @@ func (d Direct) ProbeUpstreams(ctx context.Context) ([]recurse.Status, error) {
 // ProbeDNSSEC adds to a result of ProbeUpstreams whether each recursor validates.
 func (d Direct) ProbeDNSSEC(ctx context.Context, all []recurse.Status) {
 	d.s.recursor.ProbeDNSSEC(ctx, all)
+}
+
+// stillRouted implements recurse.Deps.StillRouted. A new zone or setting may have made the name private since.
+func (s *Server) stillRouted(q dns.Question, zone string) bool {
+	x := resolution{s: s, live: s.live.Load()}
+	return x.goesTo(authdns.Via{Zone: zone}, q.Name, q.Qtype)
 }
 
 // publishUpstreams registers the gauges of the upstreams.

@@ -154,7 +154,8 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s.count.top = observe.NewTop()
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	var err error
-	if s.recursor, err = recurse.New(cfg.Recursion, recurse.Deps{Logger: deps.Logger, Context: s.ctx, Dial: deps.Dial}); err != nil {
+	s.recursor, err = recurse.New(cfg.Recursion, recurse.Deps{Logger: deps.Logger, Context: s.ctx, Dial: deps.Dial, StillRouted: s.stillRouted})
+	if err != nil {
 		return nil, err
 	}
 	s.live.Store(s.compile(cfg, nil))

@@ -67,7 +67,7 @@ func (x exchange) askAndJudge(ctx context.Context, spelled string) (*dns.Msg, re
 		x.r.failed(x.u, x.q.Route.Zone, sent, err)
 		return nil, reply{}, err
 	}
-	x.r.replied(x.u, x.q.Question, sent)
+	x.r.replied(x.u, routedQuestion{x.q.Question, x.q.Route.Zone}, sent)
 	if err = unusable(m, x.q.RD); err != nil {
 		x.u.noteError(err)
 	}

@@ -27,7 +27,7 @@ const (
 )
 
 // replied marks u as up and updates its latency, given when the query was sent. If q is not empty, later probes use q.
-func (r *Recursor) replied(u *remote, q dns.Question, sent time.Time) {
+func (r *Recursor) replied(u *remote, q routedQuestion, sent time.Time) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -139,10 +139,11 @@ func (r *Recursor) probe(ctx context.Context, u *remote, zone string) (*dns.Msg,
 		questions[0].Name, questions[0].Qtype = zone, dns.TypeSOA
 	}
 	u.mu.Lock()
-	if u.question.Name != "" {
-		questions = append(questions, u.question)
-	}
+	last := u.question
 	u.mu.Unlock()
+	if last.Name != "" && (r.deps.StillRouted == nil || r.deps.StillRouted(last.Question, last.zone)) {
+		questions = append(questions, last.Question)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	sent := time.Now()
@@ -155,7 +156,7 @@ func (r *Recursor) probe(ctx context.Context, u *remote, zone string) (*dns.Msg,
 			if replies[i], _, errs[i] = x.ask(ctx, q.Name); errs[i] != nil {
 				return
 			}
-			r.replied(u, dns.Question{}, sent)
+			r.replied(u, routedQuestion{}, sent)
 			if unusable(replies[i], true) == nil {
 				cancel()
 			}

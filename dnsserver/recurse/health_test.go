@@ -117,3 +117,23 @@ func TestFaultsAreLoggedOnce(t *testing.T) {
 		})
 	}
 }
+
+// TestProbeRepeatsOnlyRoutedNames has a recursor that refuses the root, so its probe succeeds only with a client's question.
+func TestProbeRepeatsOnlyRoutedNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		offline := func(network string, q *dns.Msg) []*dns.Msg {
+			if q.Question[0].Name == "." {
+				return says(dns.RcodeRefused)(network, q)
+			}
+			return resolves(network, q)
+		}
+		r := newRecursor(t, &network{servers: map[string]server{one: offline}}, nil, one)
+		r.Ask(t.Context(), Query{Question: dns.Question{Name: "nas.home.arpa.", Qtype: dns.TypeA, Qclass: dns.ClassINET}, RD: true})
+		for _, want := range []bool{true, false} {
+			r.deps.StillRouted = func(dns.Question, string) bool { return want }
+			if repeated := must(r.Probe(t.Context(), nil))[0].ProbeError == ""; repeated != want {
+				t.Errorf("the probe has repeated the question: %t, want %t", repeated, want)
+			}
+		}
+	})
+}

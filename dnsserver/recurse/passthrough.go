@@ -40,7 +40,7 @@ func (r *Recursor) passThrough(ctx context.Context, set *settings, q *Query, p p
 		x := exchange{r: r, u: u, q: q, end: earlier(end, sent.Add(set.cfg.Timeout))}
 		wire, delivered, err := x.passThrough(ctx)
 		if err == nil {
-			r.replied(u, dns.Question{}, sent)
+			r.replied(u, routedQuestion{}, sent)
 			return result{wire: wire, Server: u.addr}
 		}
 		err = cmp.Or(context.Cause(ctx), err)

@@ -32,6 +32,8 @@ type Deps struct {
 	// Context cancels all lookups when it is done. Passing this same context to Ask saves a goroutine per lookup.
 	Context context.Context
 	Dial    func(ctx context.Context, network, address string) (net.Conn, error) // optional; defaults to a udp.Dialer
+	// StillRouted reports whether a question would take the route of a zone again, so that a probe may repeat it; optional.
+	StillRouted func(q dns.Question, zone string) bool
 	// returns unpredictable message IDs; optional, the default is crypto/rand
 	ID func() uint16
 	// coin flip for case randomization; optional, defaults to math/rand

@@ -77,7 +77,7 @@ func (r *Recursor) planFor(set *settings, q *Query) (plan, error) {
 		down = append(down, u)
 		if q.verbatim == nil {
 			u.mu.Lock()
-			u.question = q.Question
+			u.question = routedQuestion{q.Question, q.Route.Zone}
 			u.mu.Unlock()
 		}
 	}

@@ -39,10 +39,16 @@ type remote struct {
 	reported  bool // the outage was reported, so log the recovery
 	// question is the client question that probes repeat. It is the latest question that the upstream answered, or missed while it
 	// was down.
-	question  dns.Question
+	question  routedQuestion
 	spelling  caseSupport
 	lastErr   error
 	lastErrAt time.Time
+}
+
+// routedQuestion is a client's question, with the Route.Zone that it has taken.
+type routedQuestion struct {
+	dns.Question
+	zone string
 }
 
 // connected records whether a TCP connection succeeded.
