@@ -92,7 +92,10 @@ func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacente
 		d.State, d.Title = "critical", "The secondary zone cannot answer"
 		d.say("%s", cmp.Or(e.Note, "The agent has no usable copy of "+last.Zone+". The zone's page says whether its primary has answered."))
 		d.Next = SeeZone
-	case len(e.Steps) > 1 && e.Status != "SERVFAIL":
+	case last.Source == dnszone.FromSpecialUse && e.Status == "NXDOMAIN":
+		d.say("No node, service or DNS zone has %s. The recursors are not asked for special-use names, "+
+			"nor for private ones if dns_config.keep_private_names is set.", dnszone.Display(last.Name))
+	case len(e.Steps) > 1 && e.Status != "SERVFAIL" && last.Source != dnszone.FromSpecialUse:
 		d.Title = "The name leads to one that does not exist"
 		d.say("Its CNAME records end at %s, for which the %s has no answer.", last.Name, last.Who())
 	case e.Status == "SERVFAIL":

@@ -147,6 +147,9 @@ func TestDiagnosisOfSteps(t *testing.T) {
 		"end at b.corp.example., for which the writable zone corp.example has no answer": {Status: "NXDOMAIN", Steps: steps{
 			{Source: dnszone.FromRecursors, Cache: "miss"}, {Name: "b.corp.example.", Source: dnszone.FromWritable, Zone: "corp.example"},
 		}},
+		"has nas.home.arpa. The recursors are not asked": {Status: "NXDOMAIN", Steps: steps{
+			{Source: dnszone.FromRecursors, Cache: "miss"}, {Name: "nas.home.arpa.", Source: dnszone.FromSpecialUse},
+		}},
 		"add the record at its primary": {
 			Status: "NXDOMAIN", Record: &dnsserver.ExplainedRecord{Zone: "corp.example", Match: "missing"}, Steps: steps{{Source: dnszone.FromSecondary}},
 		},
