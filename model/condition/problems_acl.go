@@ -77,7 +77,7 @@ var (
 	AgentTokensUnchecked = Problem{
 		Code: "agent-tokens-unchecked", Topic: "tokens", Severity: Degraded,
 		Meaning: "The servers cannot check the agent's tokens.",
-		Follows: []Code{"no-leader", "no-election", "server-disk-fails"},
+		Follows: []Code{"no-leader", "no-election", "server-disk-fails", "root-withheld"},
 		Remedy:  do("enable ACLs on all servers, and check that they run; see docs/guides/acl.md"),
 	}
 	AgentTokenInsufficient = Problem{

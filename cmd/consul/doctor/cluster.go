@@ -287,6 +287,7 @@ func (p *checker) checkReturnPath(ctx context.Context, dc string, relayed bool, 
 			advice = fmt.Sprintf("forward TCP from %s to port %d of this server", at, p.Ports.Server)
 		}
 	}
+	advice += fmt.Sprintf(`; if %s has forgotten this datacenter, "consul status" there shows how to add it again`, dc)
 	if measured {
 		p.found.Add(condition.NoReturnPath.Detailed(advice+"; consul federation status -datacenter="+shell.Word(dc)+" shows other causes"),
 			"%s has no path to this datacenter", dc)
