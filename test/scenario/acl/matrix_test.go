@@ -141,7 +141,7 @@ func (m *matrix) makeAccess() {
 func (m *matrix) makeEnrolment() {
 	m.t.Helper()
 	for _, kind := range []string{trust.KindMachines, trust.KindInvitations} {
-		o := generic.Object{Kind: kind, Level: capability.Continuity, Name: "kept", Value: []byte(`{"Services": ["kept"]}`)}
+		o := generic.Object{Kind: kind, Level: capability.Continuity, Name: "kept", Value: []byte(`{"Name": "kept", "Services": ["kept"]}`)}
 		harness.Must(m.t, m.Store.ChangeObject(m.t.Context(), &fsm.ChangeObject{Object: o}))
 	}
 }
