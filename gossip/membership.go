@@ -167,7 +167,8 @@ func joinError(err error) error {
 	for _, c := range []struct{ sign, means string }{
 		{"No installed keys could decrypt",
 			"the gossip keys differ: this agent has none of the keys that the other encrypts with (-encrypt); " +
-				`on the agent that is locked out, set encrypt to the key that "consul keyring -list-primary" shows in the pool, and restart it`},
+				`on the agent that is locked out, set encrypt to the key that "consul keyring -list-primary" shows in the pool, and restart it; ` +
+				`if it is enrolled, run "consul status" there instead`},
 		{"encryption is configured but remote state is not encrypted", "this agent has a gossip key (-encrypt) and the other has none"},
 		{"remote state is encrypted and encryption is not configured", "the other agent has a gossip key (-encrypt) and this one has none"},
 		{"EOF", closedByPeer},

@@ -146,7 +146,7 @@ func (o *Overview) Conditions() (l List) {
 	}
 	for _, problem := range o.Problems {
 		p := Lookup(problem.Code, FederationOther).With(problem.Value)
-		if p.Code != PrimaryLostData.Code { // that one concerns every datacenter
+		if problem.Datacenter != "" && p.Code != PrimaryLostData.Code { // that one concerns every datacenter
 			p = p.About(problem.Datacenter)
 		}
 		l.Add(p, "%s", strings.ReplaceAll(problem.String(), "\n", `\n`))

@@ -1,0 +1,14 @@
+package condition
+
+import "testing"
+
+// TestHoldExplainsRefusedLink checks the links of a hub that holds a branch. A refused link has no verified datacenter.
+func TestHoldExplainsRefusedLink(t *testing.T) {
+	hold := List{{Problem: ChangesUnconfirmed.About("shop")}}
+	for datacenter, want := range map[string]Code{"": ChangesUnconfirmed.Code, "shop": ChangesUnconfirmed.Code, "other": ""} {
+		o := Overview{Problems: []ReportedProblem{{FederationProblem: FederationProblem{Code: LinkFails.Code, Datacenter: datacenter}}}}
+		if got := hold.CauseOf(o.Conditions()[0].Problem); got != want {
+			t.Errorf("the cause of the link of %q is %q, want %q", datacenter, got, want)
+		}
+	}
+}
