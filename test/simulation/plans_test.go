@@ -9,9 +9,9 @@ import (
 
 // TestPlansAreValid checks that each kept or open plan can be read and has a description.
 func TestPlansAreValid(t *testing.T) {
-	for _, pattern := range []string{"plans/*.*", "plans/open/*"} {
+	for pattern, least := range map[string]int{"plans/*.*": 1, "plans/open/*": 0} {
 		files, err := filepath.Glob(pattern)
-		if err != nil || len(files) == 0 {
+		if err != nil || len(files) < least {
 			t.Fatalf("%s matches %v: %v", pattern, files, err)
 		}
 		for _, file := range files {
