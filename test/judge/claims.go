@@ -51,8 +51,7 @@ func (w *world) holds(m, other *machine) bool {
 	return false
 }
 
-// confirmClaims does what "consul status" asks of an operator who has made the changes. It looks once a second, until the result is
-// called.
+// confirmClaims runs "consul confirm" for the changes that the round's steps have made. It polls once a second, until stop is called.
 func (w *world) confirmClaims() (stop func()) {
 	machines := w.active()
 	for _, x := range w.runningExtras() {

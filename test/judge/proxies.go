@@ -107,8 +107,8 @@ func (n namer) plainNew(number int) *model.Name {
 	return n.across(failover, model.InOrder, "", newService(number)+".service", model.Target{Service: newService(number)})
 }
 
-// listedRemotely returns the names in a datacenter's lists that may need other datacenters. Two of the new services stand for all,
-// because one of them is always empty everywhere.
+// listedRemotely returns the names in a datacenter's lists that may need other datacenters. It includes only two of the new
+// services, because one of the two is always empty everywhere, and so needs every datacenter.
 func (w *world) listedRemotely(dc model.Datacenter) []*model.Name {
 	n := w.namer(dc)
 	names := []*model.Name{n.plain("pay"), n.plain("api"), n.plain("old"), n.plainNew(1), n.plainNew(maxNewServices - 1)}
