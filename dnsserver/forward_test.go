@@ -18,6 +18,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	upstreams "consul.internal/model/upstream"
+	"consul.internal/test/harness"
 	"consul.internal/view"
 )
 
@@ -80,7 +81,7 @@ func startUpstream(t testing.TB, records ...string) *testUpstream {
 		}
 		_ = w.WriteMsg(m)
 	})
-	l, err := net.Listen("tcp4", "127.0.0.1:0")
+	l, err := net.Listen("tcp4", "127.0.0.1:"+harness.Port(t))
 	if err != nil {
 		t.Fatal(err)
 	}

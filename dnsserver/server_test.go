@@ -86,24 +86,15 @@ func TestAddressInUse(t *testing.T) {
 
 // TestUDPInUse checks that a used UDP port is reported before the server starts.
 func TestUDPInUse(t *testing.T) {
-	for {
-		u, err := net.ListenPacket("udp4", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer u.Close()
-		s := newServer(t, webSource(1), func(c *Config) { c.Addrs = []string{u.LocalAddr().String()} })
-		err = s.Open(t.Context())
-		if cerr := s.Close(); cerr != nil {
-			t.Error(cerr)
-		}
-		if errors.Is(err, syscall.EADDRINUSE) && strings.Contains(err.Error(), "over TCP") {
-			continue // another program uses the port over TCP
-		}
-		if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), "over UDP") {
-			t.Errorf("got %v", err)
-		}
-		return
+	u := harness.Good(net.ListenPacket("udp4", "127.0.0.1:"+harness.Port(t)))(t)
+	defer u.Close()
+	s := newServer(t, webSource(1), func(c *Config) { c.Addrs = []string{u.LocalAddr().String()} })
+	err := s.Open(t.Context())
+	if cerr := s.Close(); cerr != nil {
+		t.Error(cerr)
+	}
+	if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), "over UDP") {
+		t.Errorf("got %v", err)
 	}
 }
 

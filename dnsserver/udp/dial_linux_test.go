@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // peerAt returns a Dialer, and a socket that it can connect to.
@@ -98,7 +100,7 @@ func TestDialerForgetsLastUse(t *testing.T) {
 			return c
 		},
 		"an error": func(t *testing.T, d *Dialer, _ net.PacketConn) net.Conn {
-			gone, err := net.ListenPacket("udp", "127.0.0.1:0")
+			gone, err := net.ListenPacket("udp", "127.0.0.1:"+harness.Port(t))
 			if err != nil {
 				t.Fatal(err)
 			}

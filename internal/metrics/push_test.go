@@ -14,6 +14,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"consul.internal/test/harness"
 )
 
 // filled returns a registry with metrics of each type in the current interval.
@@ -172,12 +174,7 @@ func TestSendToListeners(t *testing.T) {
 // TestCollectorDown checks that a collector which refuses connections causes one log
 // line, however long it is down, and that Push returns when the context ends.
 func TestCollectorDown(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead := l.Addr().String()
-	l.Close()
+	dead := "127.0.0.1:" + harness.Port(t)
 	core, logs := observer.New(zap.InfoLevel)
 	r := New(DefaultConfig())
 	c := Collector{Protocol: Statsite, Addr: dead}

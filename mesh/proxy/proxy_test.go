@@ -20,6 +20,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/definition"
+	"consul.internal/test/harness"
 )
 
 const denyWeb = `{"Kind":"service-intentions","Name":"db","Sources":[{"Name":"web","Action":"deny"}]}`
@@ -381,7 +382,7 @@ func TestPathExposedByDefaults(t *testing.T) {
 	f.db(echo)
 	program := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
 	defer program.Close()
-	port := must(net.Listen("tcp", "127.0.0.1:0"))
+	port := must(net.Listen("tcp", "127.0.0.1:"+harness.Port(t)))
 	answers := func() bool {
 		resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get(fmt.Sprint("http://", port.Addr(), "/health"))
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusTeapot

@@ -99,3 +99,15 @@ func TestEventually(t *testing.T) {
 		}
 	})
 }
+
+// Without the locks, 300 draws from 4,000 ports would almost surely repeat one.
+func TestPortIsReserved(t *testing.T) {
+	seen := map[string]bool{}
+	for range 300 {
+		port := Port(t)
+		if seen[port] {
+			t.Fatalf("Port returned %s twice", port)
+		}
+		seen[port] = true
+	}
+}

@@ -409,7 +409,7 @@ func TestPretty(t *testing.T) {
 // TestMachine calls the real operating system.
 func TestMachine(t *testing.T) {
 	m := systemMachine()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", "127.0.0.1:"+harness.Port(t))
 	if err != nil {
 		t.Fatal(err)
 	}

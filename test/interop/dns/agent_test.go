@@ -38,18 +38,7 @@ func place(t *testing.T, program string) (addr, port string) {
 	if program != "named" {
 		return harness.Loopback(t), "53"
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, port, err = net.SplitHostPort(l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	return "127.0.0.1", port
+	return "127.0.0.1", harness.Port(t)
 }
 
 // agent is a consul server process.

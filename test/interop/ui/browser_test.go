@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -33,14 +32,9 @@ const elementKey = "element-6066-11e4-a52e-4f735466cecf"
 // console has messages.
 func newBrowser(t *testing.T, dark bool, width, height int) *browser {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := l.Addr().(*net.TCPAddr).Port
-	_ = l.Close()
-	harness.Serve(t, exec.Command("chromedriver", fmt.Sprintf("--port=%d", port)))
-	base := fmt.Sprintf("http://127.0.0.1:%d", port)
+	port := harness.Port(t)
+	harness.Serve(t, exec.Command("chromedriver", "--port="+port))
+	base := "http://127.0.0.1:" + port
 	harness.Within(t, patience, "chromedriver", func() error {
 		r, err := http.Get(base + "/status")
 		if err == nil {

@@ -161,12 +161,7 @@ func TestCollectors(t *testing.T) {
 // start only if retry_failed_connection is false.
 // It runs in real time, because the agent dials collectors through the kernel.
 func TestCollectorThatMustBeThere(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead := l.Addr().String()
-	l.Close()
+	dead := "127.0.0.1:" + harness.Port(t)
 	for _, must := range []bool{true, false} {
 		addr := harness.Loopback(t)
 		settings, _, err := configs.Load([]string{"-dev", "-bind=" + addr, "-client=" + addr, "-hcl",
