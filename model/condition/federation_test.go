@@ -12,3 +12,9 @@ func TestHoldExplainsRefusedLink(t *testing.T) {
 		}
 	}
 }
+
+func TestHoldExplainsUncheckedTokens(t *testing.T) {
+	if got := (List{{Problem: RootWithheld}}).CauseOf(AgentTokensUnchecked); got != RootWithheld.Code {
+		t.Errorf("the cause of unchecked tokens is %q, want %q", got, RootWithheld.Code)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -80,6 +81,10 @@ func TestRelayedDatacenter(t *testing.T) {
 			w.args = []string{"-http-addr=" + agent.URL}
 			_, found := w.run()
 			wantFinding(t, found, "wan", tt.level, tt.text)
+			mayBeForgotten := func(f Finding) bool { return strings.Contains(f.Remedy, "if dc2 has forgotten this datacenter") }
+			if tt.text == oneWay && !slices.ContainsFunc(found, mayBeForgotten) {
+				t.Errorf("no remedy considers that dc2 has forgotten dc1: %+v", found)
+			}
 			if tt.level != Fault && slices.ContainsFunc(found, func(f Finding) bool { return f.Check == "wan" && f.Level == Fault }) {
 				t.Errorf("a fault in %+v", found)
 			}
