@@ -125,6 +125,10 @@ func (n *Name) service(ctx context.Context, datacenter, name string) (*view.Serv
 		defer cancel()
 	}
 	svc, st, err := n.Source(ctx, datacenter, name)
+	if err == nil && ctx.Err() == nil { // a canceled lookup gets a last known answer, which a later one may improve
+		v := n.versions.first(version{n.datacenter(datacenter), catalog.Fold(name), svc, st})
+		svc, st = v.service, v.state
+	}
 	if svc != nil && len(svc.Instances) == 0 && svc.Rules != nil && svc.Rules.Ended(n.Now) {
 		svc = nil
 	}

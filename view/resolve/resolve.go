@@ -31,6 +31,8 @@ type Name struct {
 	// left is 1 once a lookup has gone to a remote datacenter. It is accessed atomically, but is not an atomic.Bool because an
 	// unused Name may be copied.
 	left int32
+	// versions belongs to the latest Route.
+	versions *versions
 
 	Datacenters roster.Source // optional
 	// Narrow filters a datacenter's instances down to those that match the query. It must not modify its argument. Optional.
@@ -93,6 +95,7 @@ func (r *Route) orUnsplit(choose func([]steer.Leg) steer.Choice) steer.Choice {
 // Route looks up the service and the legs of its split, if any. The context near bounds lookups in the queried datacenter, and far
 // bounds all other lookups.
 func (n *Name) Route(near, far context.Context) *Route {
+	n.versions = new(versions)
 	home := n.start(near, far, catalog.Target{Service: n.Service, Datacenter: n.Datacenter}, nil)
 	r := &Route{Policy: steer.Policy{Traffic: home.Policy, Client: n.Client, Now: n.Now}, Rules: home.rules}
 	var parts []part
@@ -129,6 +132,7 @@ func (n *Name) leg(ctx context.Context, p part, home lookupResult) steer.Leg {
 // Everywhere returns a Route that tries the local datacenter first and then all other datacenters, nearest first. If all is set,
 // the answer includes every datacenter that has instances. Name.Datacenter must be empty.
 func (n *Name) Everywhere(near, far context.Context, all bool) *Route {
+	n.versions = new(versions)
 	home := n.lookUp(near, far, catalog.Target{Service: n.Service, Datacenter: n.Client.Datacenter}, nil)
 	from := lookupResult{Target: steer.Target{Service: home.Service}, at: catalog.Target{Service: n.Service}}
 	others := n.inDatacenters(far, from, []string{catalog.Nearest}, math.MaxInt)

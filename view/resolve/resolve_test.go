@@ -41,3 +41,23 @@ func TestLocalUntil(t *testing.T) {
 		})
 	}
 }
+
+// TestOneVersionOfService moves the only instance from the failover subset into the default subset, between their lookups.
+func TestOneVersionOfService(t *testing.T) {
+	rules := view.NewRules(&catalog.Resolver{
+		Service: "web", DefaultSubset: "blue", Failover: map[string][]catalog.Target{"*": {{Subset: "green"}}},
+		Subsets: map[string]catalog.Subset{"blue": {Filter: `"blue" in Service.Tags`}, "green": {Filter: `"green" in Service.Tags`}},
+	})
+	tag := "green"
+	n := &Name{Service: "web", Client: steer.Client{Datacenter: "dc1"}}
+	n.Source = func(context.Context, string, string) (*view.Service, view.State, error) {
+		i := &catalog.Instance{Node: &catalog.Node{Name: "n"}, Service: &catalog.Service{ID: "web", Name: "web", Tags: []string{tag}}}
+		tag = "blue"
+		return &view.Service{Name: "web", Rules: rules, Instances: []*catalog.Instance{i}}, view.State{}, nil
+	}
+	for _, want := range []string{"green", "blue"} {
+		if c := n.Route(t.Context(), t.Context()).Choose(t.Context()); len(c.Used) != 1 || c.Used[0].Subset != want {
+			t.Errorf("Choose uses %+v, want the subset %s", c.Used, want)
+		}
+	}
+}
