@@ -100,6 +100,9 @@ func (l *Local) Close() error {
 	cancel, registered := l.cancel, l.stopSync != nil
 	l.stopSync = nil
 	l.mu.Unlock()
+	l.reg.mu.Lock()
+	l.reg.closing = true
+	l.reg.mu.Unlock()
 	cancel()
 	err := l.reg.runner.Close()
 	l.state.close()
@@ -111,6 +114,9 @@ func (l *Local) Close() error {
 					"Check the disk of data_dir", zap.Error(err))
 		}
 	}
+	l.reg.mu.Lock()
+	defer l.reg.mu.Unlock()
+	l.reg.files.queue.close()
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/fault"
 )
 
 // fileQueue batches file updates, so that those of many requests are written to disk together.
@@ -16,7 +17,11 @@ type fileQueue struct {
 	mu   sync.Mutex // guards next
 	next *fileGroup // nil if nothing is queued
 	disk sync.Mutex // held while a group is written
+	// closed is guarded by disk. After a move, another Local in this process owns the files, while a late request may still arrive here.
+	closed bool
 }
+
+var errClosed = fault.Newf(fault.Unavailable, "the agent is shutting down or restarting: repeat the request when it runs again")
 
 // fileGroup is a group of changes that are written together.
 type fileGroup struct {
@@ -46,6 +51,14 @@ func (q *fileQueue) group() *fileGroup {
 // flush writes all queued changes. It has the same locking requirement as group.
 func (q *fileQueue) flush() error { return q.group().wait() }
 
+// close writes the queued changes, and makes all later ones fail.
+func (q *fileQueue) close() {
+	_ = q.flush() // the requests that wait for these changes get the error
+	q.disk.Lock()
+	defer q.disk.Unlock()
+	q.closed = true
+}
+
 // wait blocks until the group is on disk or the write has failed. The first caller performs the
 // write, and all callers share its result.
 func (g *fileGroup) wait() error {
@@ -58,7 +71,10 @@ func (g *fileGroup) wait() error {
 		g.queue.mu.Lock()
 		g.queue.next = nil
 		g.queue.mu.Unlock()
-		g.done, g.err = true, g.write()
+		g.done, g.err = true, errClosed
+		if !g.queue.closed {
+			g.err = g.write()
+		}
 		g.files = nil
 	}
 	return g.err

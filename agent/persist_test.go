@@ -355,3 +355,25 @@ func TestScriptsInFilesOnly(t *testing.T) {
 		}
 	}
 }
+
+// TestClosedAgentWritesNothing has requests that outlast their agent. After a move, its successor reads the same directory.
+func TestClosedAgentWritesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := persistent(t)
+		l := open(t, newServers(), cfg)
+		l.service(`{"Name":"web","Port":80}`)
+		l.service(`{"Name":"db"}`)
+		before, web := l.Services(), l.reg.snapshot("web")
+		l.close()
+		for _, err := range []error{
+			l.RegisterService(t.Context(), &definition.Service{Name: "web", Port: 81}, RegisterOptions{}),
+			l.DeregisterService(t.Context(), "db"),
+		} {
+			if !errors.Is(err, fault.Unavailable) {
+				t.Errorf("a change after Close returned %v, want a refusal", err)
+			}
+		}
+		l.rollBack(previous{serviceID: "web"}, web, errors.New("denied"))
+		sameInfo(t, before, open(t, newServers(), cfg).Services())
+	})
+}

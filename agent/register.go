@@ -60,6 +60,10 @@ func (l *Local) register(ctx context.Context, p *servicePlan, opts RegisterOptio
 // the change to reach the disk and the servers, rolling it back if either rejects it.
 func (l *Local) change(ctx context.Context, serviceID string, checkIDs []string, do func() error) error {
 	l.reg.mu.Lock()
+	if l.reg.closing {
+		l.reg.mu.Unlock()
+		return errClosed
+	}
 	before, first := l.reg.snapshot(serviceID, checkIDs...), l.syncer.passes.first()
 	err := do()
 	after := l.reg.snapshot(serviceID, checkIDs...)

@@ -31,7 +31,8 @@ type registrar struct {
 	callers atomic.Pointer[fileCallers]
 
 	// mu serializes changes. File writes are queued while it is held. Reads do not need it.
-	mu sync.Mutex
+	mu      sync.Mutex
+	closing bool // requests are refused, because their checks could not start
 }
 
 func hasCheck(plans []*checkPlan, id string) bool {
