@@ -85,6 +85,7 @@ func (w *world) restartMajority() {
 func (w *world) addServer(dc model.Datacenter) {
 	spare := w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.DC == dc && m.spare.Load() })]
 	w.admit(spare, w.despiteFault)
+	defer w.confirmClaims()()                     // the site may have missed a new root when it enrolled the server
 	w.by(G11, w.now()+2*recoveryLimit, w.allVote) // the server must join, and then be stable for 10 s
 }
 
