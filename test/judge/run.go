@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/test/judge/model"
@@ -25,6 +26,8 @@ type Options struct {
 	Dir string
 	// Progress is called once in each fake second.
 	Progress func()
+	// Collect is model.Record.Collect. It is called while all other goroutines are blocked.
+	Collect func()
 }
 
 // Result is the outcome of a run.
@@ -43,6 +46,7 @@ func Run(t *testing.T, opts Options) Result {
 	var w *world
 	left := inFakeTime(t, func(t *testing.T) {
 		w = newWorld(t, opts, opts.Dir)
+		w.record.Collect = opts.Collect
 		defer w.reportProgress(opts.Progress)()
 		defer w.close()
 		var running sync.WaitGroup
@@ -85,6 +89,7 @@ func (w *world) reportProgress(report func()) (stop func()) {
 // hasFailed reports whether a promise is broken so far. It leaves out the latest answers, whose truth may not be recorded yet.
 func (w *world) hasFailed() bool {
 	w.judgeAlarms()
+	synctest.Wait() // for Options.Collect
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	recorded := func(v model.Violation) bool { return v.Answer.Done < w.now()-time.Second }

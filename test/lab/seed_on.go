@@ -29,3 +29,6 @@ func Seed(t *testing.T, schedule uint64) (dir string) {
 	runtime.Replay(schedule)
 	return fmt.Sprint("/proc/self/fd/", diskDescriptor)
 }
+
+// Collect collects garbage after Seed, which otherwise happens only when fake time passes. All other goroutines must be blocked.
+func Collect() { runtime.ReplayCollect() }

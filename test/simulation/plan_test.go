@@ -46,7 +46,7 @@ func TestPlan(t *testing.T) {
 		lines.Reset(create(simrun.TraceFile))
 	}
 	opts := judge.Options{
-		Plan: plan, Log: create(simrun.LogFile), Debug: *simDebug,
+		Plan: plan, Log: create(simrun.LogFile), Debug: *simDebug, Collect: lab.Collect,
 		Progress: func() { _, _ = progress.WriteString(".") }, // if that fails, the watchdog ends the run
 	}
 	if plan.Schedule != 0 {

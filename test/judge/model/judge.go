@@ -82,6 +82,7 @@ func Judge(r *Record) *Verdict {
 // try judges an answer. A list omits a name that is empty, and also one that cannot be answered. So an omission is right
 // if a denial or an error would be. The same holds for a reverse name that has gone to the recursors.
 func (j *judge) try(a *Answer) (*trial, *Violation) {
+	j.step()
 	t := j.newTrial(a)
 	wrong := cmp.Or(t.run(), t.unchanged())
 	omission := OmittedName
@@ -119,6 +120,18 @@ type judge struct {
 	agreed   map[peers]*Answer
 	reorders map[peers]*Answer          // the first answer after a new order of the datacenters
 	wanted   map[interest]time.Duration // time of the first query
+	steps    int                        // trials and scenarios so far
+}
+
+// collectEvery is the number of trials and scenarios between two calls of Record.Collect.
+const collectEvery = 30_000
+
+// step counts a trial or a scenario. A count decides when to collect, because the size of the heap differs between replays.
+func (j *judge) step() {
+	j.steps++
+	if j.steps%collectEvery == 0 && j.Collect != nil {
+		j.Collect()
+	}
 }
 
 // history returns the true addresses of a target over time.

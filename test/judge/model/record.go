@@ -30,6 +30,8 @@ type Record struct {
 	// Listed has, for each datacenter, the names in the lists of the steered port that may need other datacenters.
 	Listed  [Datacenters][]*Name
 	Answers []Answer
+	// Collect frees the garbage of Judge, for a run in which the runtime does not; optional.
+	Collect func()
 }
 
 // datacenters returns the number of datacenters.

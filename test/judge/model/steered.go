@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -33,10 +34,14 @@ const (
 type scenarios struct {
 	taken, options []int
 	next           int
+	random         *rand.Rand // if set, the choices are drawn instead
 }
 
 // choose returns the present scenario's choice among n options.
 func (s *scenarios) choose(n int) int {
+	if s.random != nil {
+		return s.random.IntN(n)
+	}
 	if s.next == len(s.taken) {
 		s.taken, s.options = append(s.taken, 0), append(s.options, n)
 	}
@@ -63,24 +68,19 @@ func (t *trial) steered() *Violation {
 		return t.wrong(R3, "stale, although a current server can be reached", "")
 	}
 	var s scenarios
+	drawn := scenarios{random: rand.New(rand.NewPCG(1, 1))}
 	var first outcome
 	explained, certain := false, calm
 	for n := 0; n == 0 || ((!explained || certain) && s.advance()); n++ {
-		before := t.used
-		t.used = slices.Clone(before)
-		out, used, possible := t.play(&s)
+		if n >= longSearch && !explained {
+			_, explained = t.attempt(&drawn, true)
+		}
+		out, explains := t.attempt(&s, !explained)
+		explained = explained || explains
 		if n == 0 || (first.failed && !certain) {
 			first = out
 		}
 		certain = certain && reflect.DeepEqual(out, first)
-		if possible && !explained && out.permits(t.Answer) {
-			explained = true
-			for _, rule := range used {
-				t.apply(rule)
-			}
-		} else {
-			t.used = before // only the scenario that explains the answer uses its exemptions
-		}
 	}
 	switch {
 	case explained && certain:
@@ -93,6 +93,26 @@ func (t *trial) steered() *Violation {
 		return t.wrong(Shares, "no instances for a steered name that has some, or that the agent cannot know", first.String())
 	}
 	return t.wrong(Shares, "the instances, their number or their weights do not follow the policy and the drains", first.String())
+}
+
+// longSearch is the number of scenarios after which the search also draws random ones. Counting alone can spend millions of scenarios
+// on one wrong early choice.
+const longSearch = 200
+
+// attempt plays a scenario. If an explanation is wanted and the scenario gives one, it counts the scenario's rules and exemptions.
+func (t *trial) attempt(s *scenarios, wanted bool) (out outcome, explains bool) {
+	t.step()
+	before := t.used
+	t.used = slices.Clone(before)
+	out, used, possible := t.play(s)
+	if !wanted || !possible || !out.permits(t.Answer) {
+		t.used = before
+		return out, false
+	}
+	for _, rule := range used {
+		t.apply(rule)
+	}
+	return out, true
 }
 
 // calm reports whether the agent must have the current state of all targets, and must count them.
@@ -258,15 +278,19 @@ func (t *trial) further(x *target, d *division, home knowledge) []knowledge {
 			stand   standing
 			unknown bool // explains an error, but neither a denial nor an answer that ignores the split
 		}
-		kept, weakness := map[kind]knowledge{}, map[kind]int{}
-		for _, k := range options {
+		kept, weakness := map[kind]int{}, map[kind]int{}
+		for i, k := range options {
 			spills, n := d.weigh(serviceIn{x.Service, x.DC}, k)
 			of := kind{spills, d.stand(serviceIn{x.Service, x.DC}, k), k.unknown}
 			if former, ok := weakness[of]; !ok || n > former {
-				kept[of], weakness[of] = k, n
+				kept[of], weakness[of] = i, n
 			}
 		}
-		options = slices.Collect(maps.Values(kept))
+		var fewer []knowledge
+		for _, i := range slices.Sorted(maps.Values(kept)) {
+			fewer = append(fewer, options[i])
+		}
+		options = fewer
 	}
 	if x.further == nil {
 		x.further = map[circumstance][]knowledge{}
