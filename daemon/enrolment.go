@@ -143,7 +143,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	}
 	deps := identity.Deps{
 		Caller: d.router, Dial: d.mux.DialTCP, Servers: d.pools.ServerAddresses, HasLeader: d.hasLeader(), Primary: d.primary, Audit: d.audit,
-		LivePorts: d.pools.LivePorts,
+		LivePorts: d.pools.LivePorts, SilentPorts: d.pools.SilentPorts,
 		JoinHosts: func(wan bool) []string { return d.pools.JoinHosts(wan, uint16(d.settings.Ports.Server)) },
 		Rejoin: func(ctx context.Context, datacenter string, addrs []string) {
 			if d.present.Load() {

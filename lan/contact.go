@@ -2,6 +2,7 @@ package lan
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -87,6 +88,17 @@ func (l *ServerList) withContacts(servers []Server) []Server {
 		}
 	}
 	return servers
+}
+
+// SilentPorts returns the sorted server ports of the servers that gossip cannot reach, including those from before a restart.
+func (l *ServerList) SilentPorts() (ports []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.contacts {
+		ports = append(ports, c.server.Addr.String())
+	}
+	slices.Sort(ports)
+	return ports
 }
 
 // wakeContacts starts the next pass of KeepContacts at once.

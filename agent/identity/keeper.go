@@ -38,6 +38,8 @@ type Deps struct {
 	Servers func(datacenter string, wan bool) (ports, gossip []string)
 	// LivePorts returns the server ports of the servers that are alive in the LAN pool.
 	LivePorts func() []string
+	// SilentPorts returns those of the servers that the agent has known by gossip, but no longer hears. The pool may lack them.
+	SilentPorts func() []string
 	// JoinHosts returns the hosts of retry_join or retry_join_wan, with the server port. They are the last resort when all servers
 	// have moved, or when this server has never met the others.
 	JoinHosts func(wan bool) []string

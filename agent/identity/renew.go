@@ -160,7 +160,8 @@ func (k *Keeper) askSilentServers(ctx context.Context) {
 	for round := 0; sleep.For(ctx, lookEvery); {
 		own, live := k.State().Self.Site.Datacenter, k.deps.LivePorts()
 		known, _ := k.deps.Servers(own, false)
-		now := slices.DeleteFunc(distinct(slices.Concat(k.State().Contacts[own], known)), func(addr string) bool { return slices.Contains(live, addr) })
+		known = distinct(slices.Concat(k.State().Contacts[own], known, k.deps.SilentPorts()))
+		now := slices.DeleteFunc(known, func(addr string) bool { return slices.Contains(live, addr) })
 		if !slices.Equal(now, silent) {
 			silent, round = now, 0
 		} else if time.Now().Before(due) {

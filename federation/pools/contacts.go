@@ -89,5 +89,13 @@ func (p *Pools) LivePorts() (ports []string) {
 	return ports
 }
 
+// SilentPorts is lan.ServerList.SilentPorts.
+func (p *Pools) SilentPorts() []string {
+	if list := p.list.Load(); list != nil {
+		return list.SilentPorts()
+	}
+	return nil
+}
+
 // OwnServerAddress returns the server port of this server, as advertised in the LAN pool.
 func (p *Pools) OwnServerAddress() netip.AddrPort { return p.Servers()[p.self.ID].Addr }
