@@ -121,6 +121,7 @@ func (m *Mirror) recall(e *entry) {
 	if e.seq != 0 && e.actual == nil {
 		e.actual = old // the server's pending reply will be a diff against the old value
 	}
+	v.kept = old != nil && old.kept // or sweepKept would never ask for the name again
 	e.value.Store(v)
 	delete(m.pending, e)
 	m.lookup.set(e, true)

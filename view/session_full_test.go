@@ -388,6 +388,35 @@ func TestFullCopyAwaitsRestore(t *testing.T) {
 	})
 }
 
+// TestRecalledNameEndsWithRestore has a name that is kept from the former cluster, and then replaced by the newer full copy.
+func TestRecalledNameEndsWithRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost, rebuilt := newServer(), newServer()
+		lost.apply(5, services(3)...)
+		rebuilt.cluster = "c2"
+		rebuilt.restore(2, services(2)...)
+		net := newNetwork(lost)
+		m := newMirror(t, net, asClient(nil))
+		want(t, "loaded", say(m, t, "s2")+", "+copyOf(m), "s2: a/s2, current 3")
+		net.count(func() { net.edit = func(e *view.Event) bool { return !e.Heartbeat || e.Position.Index != 6 } })
+		lost.apply(6, setNode("a", "10.0.0.1")) // only the copy reaches this index
+		for m.Stats().Full.Names == 3 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		net.count(func() { net.servers = []*server{rebuilt} })
+		net.drop()
+		time.Sleep(3 * time.Second)
+		unpin, err := m.Pin("s2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unpin()
+		want(t, "while agents register again", say(m, t, "s2"), "s2: a/s2 stale")
+		time.Sleep(15 * time.Second)
+		want(t, "afterwards", say(m, t, "s2"), "absent")
+	})
+}
+
 // TestFullCopyThroughRelay checks a site behind a hub, and a client agent of that site.
 func TestFullCopyThroughRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
