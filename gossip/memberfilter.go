@@ -61,7 +61,8 @@ type memberFilter struct {
 	// twin is the last address at which a process with this node's ID has claimed this node's name.
 	twin netip.AddrPort
 	// elsewhere is like twin, but may also be the address of an earlier run of this node.
-	elsewhere netip.AddrPort
+	elsewhere      netip.AddrPort
+	elsewhereStart int64 // the latest start time of the process there
 }
 
 func newMemberFilter(cfg Config, check func(Member) error, log *zap.Logger) *memberFilter {
@@ -226,11 +227,7 @@ func (f *memberFilter) NotifyConflict(existing, other *memberlist.Node) {
 		return
 	}
 	if existing.Name == f.name {
-		if parseStart(now) > parseStart(was) { // otherwise it may be old gossip about an earlier run
-			f.twin = m.AddrPort()
-			f.noteClaim(fromNode(existing, was), f.twin, moveSilence)
-		}
-		f.elsewhere = m.AddrPort()
+		f.noteOwnName(fromNode(existing, was), parseStart(was), m.AddrPort(), parseStart(now))
 		notify.Signal(f.reannounce)
 		return
 	}

@@ -50,6 +50,20 @@ func (f *memberFilter) noteClaim(holder Member, claimant netip.AddrPort, silence
 	f.contests[holder.Name] = c
 }
 
+// noteOwnName records that gossip lists this node at another address. That may be old gossip about an earlier run, so it counts as a
+// claim only if the start time there is later than this node's, or is still advancing. The first test alone is not enough: this node
+// may hear of its twin only in the exchanges that follow its own announcements. The caller holds f.mu.
+func (f *memberFilter) noteOwnName(self Member, ownStart int64, at netip.AddrPort, start int64) {
+	if f.elsewhere != at {
+		f.elsewhere, f.elsewhereStart = at, start
+	}
+	if start > ownStart || start > f.elsewhereStart {
+		f.twin = at
+		f.noteClaim(self, at, moveSilence)
+	}
+	f.elsewhereStart = max(f.elsewhereStart, start)
+}
+
 // Twins returns the members, this one included, whose names are claimed by two running processes, sorted by name.
 func (p *Pool) Twins() (all []Twins) {
 	f := p.filter
