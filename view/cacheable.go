@@ -135,15 +135,6 @@ type cacheHints struct {
 	listeners listeners               // guarded by the mirror's mu
 }
 
-// absence exposes the name index to lock-free readers. It is immutable except for the contents
-// of hashes.
-type absence struct {
-	hashes  *nameSet
-	proof   *value   // shared result for all nonexistent names
-	dropped Position // copy of nameIndex.dropped
-	parents bool     // whether any node name contains a dot
-}
-
 func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 	a := m.cache.absence.Load()
 	if a == nil || a.proof.session == nil || a.proof.session != m.upstream.session.Load() {
@@ -171,15 +162,4 @@ func (m *Mirror) OnChange(changed func(datacenter string, s Subject)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cache.listeners = m.cache.listeners.with(func(s Subject) { changed("", s) })
-}
-
-// publishAbsence publishes the name index for Lacks. mu is held.
-func (m *Mirror) publishAbsence() {
-	defer m.cache.names.Add(1)
-	x := &m.index
-	if x.absent == nil || x.hashes == nil {
-		m.cache.absence.Store(nil)
-		return
-	}
-	m.cache.absence.Store(&absence{x.hashes, x.absent, x.dropped, x.hashes.has(anyParent)})
 }

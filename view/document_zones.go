@@ -130,14 +130,6 @@ func (m *Mirror) lastZone(apex string) *dnszone.Zone {
 	return last
 }
 
-// keepLastZone saves the entry's DNS zone for lastZone, if the zone has FallThrough set. Call it when the entry is removed because
-// the token was refused or replaced. The caller holds m.mu.
-func (m *Mirror) keepLastZone(e *entry) {
-	if v := e.value.Load(); v != nil && zoneOf(v.document) != nil && v.document.Zone.Settings.FallThrough {
-		m.lastZones.Store(e.subject.Name, v.document.Zone)
-	}
-}
-
 // readableZones caches the last result of Local.Zones, which is needed for every query that may go to the recursors.
 type readableZones struct {
 	all      *changefeed.Document
@@ -185,34 +177,6 @@ func Patched(z *dnszone.Zone, changes []changefeed.Change) (*dnszone.Zone, error
 	return z.Apply(p)
 }
 
-// patch applies the DNS zone patch in e to old, which may be nil. It returns an event that carries the resulting zone as a
-// document. patch releases m.mu while it works, because patching a large zone takes longer than lookups may wait. It returns nil if
-// the subscription was replaced or ended in the meantime.
-func (m *Mirror) patch(en *entry, old *value, e *Event) (*Event, error) {
-	var d *changefeed.Document
-	if old != nil {
-		d = old.document
-	}
-	m.mu.Unlock()
-	z, err := Patched(zoneOf(d), e.Changes)
-	m.mu.Lock()
-	if err != nil {
-		return nil, fault.Newf(fault.Invalid, "the server sent a change of %s that does not fit; this agent reconnects: %w", e.Subject, err)
-	}
-	if en.seq != e.Seq {
-		return nil, nil
-	}
-	out := *e
-	out.Reset, out.Changes = true, nil
-	if z != zoneOf(d) {
-		d = &changefeed.Document{Zone: z}
-	}
-	if z != nil {
-		out.Changes = documentChanges(d)
-	}
-	return &out, nil
-}
-
 // Zones returns the known DNS zones that the token may read. It waits only if a server is connected and has not sent the list yet,
 // so recursion works without servers. While the token is refused, Zones returns the last known list. Lookups in those zones then
 // fail instead of leaking private names to the recursors.
@@ -230,62 +194,6 @@ func (m *Mirror) Zones(ctx context.Context) *dnszone.List {
 	}
 	e.touch(time.Now())
 	return listOf(v.document)
-}
-
-// zonesRetry is how often the list of DNS zones is asked for while the servers refuse the token.
-const zonesRetry = 5 * time.Second
-
-// subscribeZones starts a permanent subscription to the list of DNS zones, if there is none yet. The caller holds m.mu.
-func (m *Mirror) subscribeZones() {
-	if e := m.zones.Load(); !m.cfg.Zones || (e != nil && !e.removed) {
-		return
-	}
-	m.zonesAsked = time.Now()
-	if e, err := m.want(ZonesSubject()); err == nil { // on error, a later heartbeat retries
-		e.pins++
-		delete(m.pending, e) // a server of release 0.2.0 never answers
-		m.zones.Store(e)
-	}
-}
-
-// eagerZones is the maximum number of small DNS zones that an agent prefetches.
-const eagerZones = 64
-
-// keepZones brings the mirror's DNS zones in line with the latest zone list. It removes unlisted zones, so that a restart does not
-// reload them from disk. If the agent has a full copy of the catalog, keepZones also prefetches up to eagerZones small zones. The
-// caller holds m.mu.
-func (m *Mirror) keepZones() {
-	e := m.zones.Load()
-	if e == nil || e.value.Load() == nil {
-		return
-	}
-	m.listed.Store(e.value.Load())
-	m.lastZones.Clear()
-	listed, eager := map[string]bool{}, map[*entry]bool{}
-	if list := listOf(e.value.Load().document); list != nil {
-		for _, z := range list.Zones {
-			listed[z.Name] = true
-			if z.Large || len(eager) == eagerZones || m.deps.Full == nil || m.full.state.Refusal() {
-				continue
-			}
-			if e, err := m.want(ZoneSubject(z.Name)); err == nil {
-				e.pins++
-				eager[e] = true
-			}
-		}
-	}
-	for e := range m.eager {
-		e.pins--
-	}
-	if m.eager = eager; len(listed) == 0 && !m.hadZones {
-		return
-	}
-	m.hadZones = len(listed) > 0
-	for s, e := range m.entries {
-		if s.Kind == KindZone && !listed[s.Name] && !m.restore.mustKeep(e) {
-			m.remove(e, nil)
-		}
-	}
 }
 
 // When only some records of a DNS zone change, Cacheable.OnChange reports the Subjects below instead of the zone's Subject.

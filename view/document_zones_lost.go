@@ -3,7 +3,6 @@ package view
 import (
 	"slices"
 
-	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
 )
 
@@ -26,17 +25,6 @@ func (l *Local) KeepingZones(lost LostToken) *Local {
 
 func (l *Local) lostToken() bool  { return l.lost.now() }
 func (m *Mirror) lostToken() bool { return m.deps.LostToken.now() }
-
-// keepHidden adds any known DNS zones that are missing from e, an event with the list of zones, if a lost token may have hidden them.
-func (m *Mirror) keepHidden(e *Event) {
-	known := m.listed.Load()
-	if !e.Filtered || known == nil || listOf(known.document) == nil || !m.lostToken() {
-		return
-	}
-	if list := withUnlisted(listOf(known.document), listOf(nextDocument(nil, e))); list != nil {
-		e.Changes = documentChanges(&changefeed.Document{Zones: list})
-	}
-}
 
 // withUnlisted returns own, which may be nil, together with the zones that only other has. Without any zone it returns nil.
 func withUnlisted(other, own *dnszone.List) *dnszone.List {

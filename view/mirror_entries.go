@@ -1,174 +1,12 @@
 package view
 
 import (
-	"context"
-	"errors"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
-	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/internal/notify"
 )
-
-// query handles a lookup that found no subscribed entry. It checks the name index, subscribes to
-// the name and waits up to MirrorConfig.Wait for the first answer. On timeout, it falls back to
-// the last known answer.
-func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
-	if !s.Valid() || s == probeSubject() {
-		return nil, fault.Newf(fault.NotFound,
-			"%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
-	}
-	hash := s.hash()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if ctx.Err() != nil && !IsNoWait(ctx) { // the caller will not wait, so use any cached value
-		if e := m.entries[s]; e != nil && e.value.Load() != nil {
-			e.touch(time.Now())
-			m.subscribe(e) // for the next lookup
-			m.recall(e)
-			if e.value.Load().absent() {
-				defer m.settle(e)
-			}
-			return e.value.Load(), nil
-		}
-	}
-	if m.full.former.Load() && m.full.lastKnown(s, &m.index) != nil {
-		return m.fetch(ctx, s) // ignore the new cluster's name index, because a restore may still come
-	}
-	if !m.upstream.connected() && m.entries[s] == nil {
-		if absent := m.knownAbsent(s); absent != nil {
-			return absent, nil
-		}
-	}
-	if e := m.entries[s]; !s.Kind.isZone() && m.index.lacks(hash, e) && !m.restore.mustKeep(e) && m.dropAbsent(e) {
-		m.full.outdate(s, m.index.absent)
-		now := time.Now()
-		if !m.upstream.connected() || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {
-			return m.index.absent, nil
-		}
-		m.confirm.note(hash, now)
-		absent := m.index.absent
-		v, err := m.fetch(ctx, s)
-		if err != nil {
-			return absent, nil
-		}
-		return v, nil
-	}
-	return m.fetch(ctx, s)
-}
-
-// fetch subscribes to a name and waits up to MirrorConfig.Wait for an answer. mu is
-// held.
-func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
-	e, err := m.want(s)
-	if err != nil {
-		return nil, err
-	}
-	old := e.value.Load()
-	if old != nil && !m.upstream.connected() {
-		if old.absent() {
-			m.settle(e)
-		}
-		return old, nil // without a session there is nothing to wait for
-	}
-	began := time.Now()
-	answered := func(v *value) bool { return v != old || m.upstream.current(v) }
-	if IsNoWait(ctx) && (old == nil || !answered(old)) && began.Before(m.waitUntil(e, began)) {
-		m.settle(e)
-		return nil, ErrWouldWait
-	}
-	v, err := m.await(ctx, e, began, answered)
-	if err != nil || !e.removed || answered(v) || !time.Now().Before(m.waitUntil(e, began)) {
-		return v, err
-	}
-	// The entry was evicted before its answer came.
-	if e, err = m.want(s); err == nil {
-		v, err = m.await(ctx, e, began, answered)
-	}
-	if errors.Is(err, ErrNotReady) {
-		return old, nil
-	}
-	return v, err
-}
-
-// WaitService blocks until the named service changes at an index above the min argument, and returns the service,
-// or nil if it does not exist. If min is 0, it behaves like Service. It also returns the
-// current value when ctx is done or a snapshot restore resets the catalog's indexes. Pass the
-// returned State.Index as min in the next call.
-func (m *Mirror) WaitService(ctx context.Context, name string, min uint64) (*Service, State, error) {
-	if min == 0 {
-		return m.Service(ctx, "", name)
-	}
-	s := Subject{KindService, catalog.Fold(name)}
-	if !s.Valid() {
-		return nil, State{},
-			fault.Newf(fault.Invalid, "%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	e, err := m.want(s)
-	if err != nil {
-		return nil, State{}, err
-	}
-	e.pins++
-	defer func() {
-		e.pins--
-		m.settle(e)
-	}()
-	old := e.value.Load()
-	v := old
-	if old == nil || m.upstream.connected() {
-		if v, err = m.await(ctx, e, time.Now(), func(v *value) bool { return v != old || m.upstream.current(v) }); err != nil {
-			return nil, State{}, err
-		}
-	}
-	life := v.position
-	v, err = m.await(ctx, e, time.Time{}, func(v *value) bool { return v.changed > min || !v.position.sameLife(life) })
-	if err != nil {
-		return nil, State{}, err
-	}
-	e.touch(time.Now())
-	return v.service, m.stateAt(v, time.Now()), nil
-}
-
-// Pin keeps a subscription to a service until unpin is called.
-func (m *Mirror) Pin(name string) (unpin func(), err error) {
-	s := Subject{KindService, catalog.Fold(name)}
-	if !s.Valid() {
-		return nil, fault.Newf(fault.Invalid,
-			"%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	e, err := m.want(s)
-	if err != nil {
-		return nil, err
-	}
-	e.pins++
-	return sync.OnceFunc(func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		e.pins--
-		m.settle(e)
-	}), nil
-}
-
-// Forget removes all names from memory and disk. Call it when the datacenter no longer exists.
-func (m *Mirror) Forget() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	gone := fault.Newf(fault.NotFound,
-		"datacenter %q no longer exists: \"consul catalog datacenters\" lists the known ones", m.cfg.Datacenter)
-	for _, e := range m.entries {
-		m.remove(e, gone)
-	}
-	m.index.hashes, m.index.absent = nil, nil
-	m.last.Store(nil)
-	m.full.forget()
-	m.publishAbsence()
-}
 
 // want returns the entry for s, creating it and subscribing as needed. The caller holds m.mu.
 func (m *Mirror) want(s Subject) (*entry, error) {
@@ -189,64 +27,6 @@ func (m *Mirror) want(s Subject) (*entry, error) {
 		m.recall(e)
 	}
 	return e, nil
-}
-
-// await blocks until e's value satisfies done, the lookup times out, or ctx is canceled. began is the lookup's start time; zero
-// disables the timeout. await returns the current value, or an error if there is none. The caller holds m.mu, which await releases
-// while blocked.
-func (m *Mirror) await(ctx context.Context, e *entry, began time.Time, done func(*value) bool) (*value, error) {
-	e.waiters++
-	defer func() {
-		e.waiters--
-		m.settle(e)
-	}()
-	for over := false; ; {
-		if over {
-			m.recall(e)
-		}
-		v := e.value.Load()
-		switch {
-		case e.failed != nil:
-			return nil, e.failed
-		case v != nil && (over || done(v) || !e.subscribed.Load()):
-			return v, nil
-		case over || e.removed:
-			m.stats.Timeouts++
-			return nil, m.errLate(e.subject)
-		}
-		var late <-chan time.Time
-		if !began.IsZero() {
-			late = time.After(time.Until(m.waitUntil(e, began)))
-		}
-		if e.changed == nil {
-			e.changed = make(chan struct{})
-		}
-		changed := e.changed
-		m.mu.Unlock()
-		select {
-		case <-changed:
-		case <-late:
-			over = true
-		case <-ctx.Done():
-			over = true
-		case <-m.life.Done():
-			over = true
-		}
-		m.mu.Lock()
-	}
-}
-
-// errLate returns the error for a name that no server has delivered in time. The caller holds m.mu.
-func (m *Mirror) errLate(s Subject) error {
-	switch {
-	case m.unserved != nil:
-		return m.unserved
-	case m.judge.Lost:
-		return m.errUnknown(s, "that datacenter is lost")
-	case !m.upstream.connected():
-		return m.errUnknown(s, "no server can be reached that serves it")
-	}
-	return m.errUnknown(s, "no server has answered in time")
 }
 
 // settle removes an entry or ends its subscription, if no lookup needs it any more.
@@ -345,38 +125,6 @@ func (m *Mirror) remove(e *entry, failed error) {
 	e.wake()
 }
 
-// set publishes e to lock-free readers, or withdraws it if show is false.
-func (l *lookup) set(e *entry, show bool) {
-	switch e.subject.Kind {
-	case KindService:
-		put(&l.services, e.subject.Name, e, show)
-	case KindNode:
-		put(&l.nodes, e.subject.Name, e, show)
-	case KindAddress:
-		if a, ok := parseAddr(e.subject.Name); ok {
-			put(&l.addrs, a, e, show)
-		}
-	default:
-		put(&l.others, e.subject, e, show)
-	}
-}
-
-func put[K comparable](t *table[K, entry], k K, e *entry, show bool) {
-	if show {
-		t.store(k, e)
-	} else {
-		t.delete(k)
-	}
-}
-
-// wake unblocks the lookups waiting on e.
-func (e *entry) wake() {
-	if e.changed != nil {
-		close(e.changed)
-		e.changed = nil
-	}
-}
-
 // subscribe starts a subscription for e. If the budget is exhausted, it takes over an idle
 // entry's slot. Failing that, the subscription lasts only until the first answer.
 func (m *Mirror) subscribe(e *entry) {
@@ -459,4 +207,159 @@ func (m *Mirror) wakePending() {
 	for e := range m.pending {
 		e.wake()
 	}
+}
+
+// setValue publishes and saves a new value for e, and returns any entries that exceed the budget.
+func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
+	var excess []*entry
+	same := old != nil && now.content == old.content
+	e.value.Store(now)
+	if !now.absent() {
+		m.cache.mentioned.add(e.subject.hash())
+	}
+	if old != nil && old.session == now.session {
+		m.cache.listeners.notifyDocument(e.subject, old.document, now.document)
+	} else {
+		m.cache.listeners.notify(e.subject.Kind, e.subject.Name)
+	}
+	delete(m.pending, e)
+	if now.absent() {
+		if e.pins == 0 {
+			m.remove(e, nil)
+			return nil
+		}
+		m.lookup.set(e, true)
+		m.uncharge(e)
+	} else {
+		m.lookup.set(e, true)
+		if !same || !e.charged || old.position.Cluster != now.position.Cluster {
+			// Also save an unchanged value from a new cluster. Otherwise a restart would attribute it to the former cluster.
+			e.charged = true
+			excess = m.deps.Budget.charge(e, now.weight())
+			m.deps.Saved.Put(now.record(m.cfg.Datacenter, e.subject, m.deps.Clock))
+		}
+	}
+	e.wake()
+	m.relayEntry(e)
+	m.settle(e) // the lookup that wanted this entry may already have timed out
+	return excess
+}
+
+// uncharge removes a name that no longer exists from the budget and from disk.
+func (m *Mirror) uncharge(e *entry) {
+	if e.charged {
+		e.charged = false
+		m.deps.Budget.release(e)
+		m.deps.Saved.Drop(m.cfg.Datacenter, e.subject, false)
+	}
+}
+
+// relayEntry notifies e's relay subscribers that it may have changed.
+func (m *Mirror) relayEntry(e *entry) {
+	for sub := range e.relayed {
+		sub.confirmed(m.upstream.current(e.value.Load()))
+		sub.session.mark(sub)
+	}
+}
+
+// sweepSoon schedules a sweep of the entries that are pending or kept from a former cluster.
+func (m *Mirror) sweepSoon() { notify.Signal(m.sweepWanted) }
+
+func (m *Mirror) sweepPending(now time.Time) {
+	const grace = 2 * time.Second // long enough for a user to retry the query
+	for e := range m.pending {
+		if e.waiters == 0 && e.pins == 0 && now.Sub(e.since) > grace {
+			m.remove(e, nil)
+		}
+	}
+}
+
+func (m *Mirror) sweepIdle(now time.Time) {
+	limit := now.Add(-m.cfg.Idle).Unix()
+	for _, e := range m.entries {
+		if e.subscribed.Load() && e.idleSince(limit) {
+			m.unsubscribe(e)
+			if !e.charged { // the value came from the full copy, which still has it
+				m.remove(e, nil)
+			}
+		}
+	}
+}
+
+// recall replaces e's value with the full copy's value, if the copy is newer. The value shares memory with the copy, so it is not
+// charged to the Budget until a server confirms it.
+func (m *Mirror) recall(e *entry) {
+	old := e.value.Load()
+	if m.deps.Full == nil || e.removed || (old != nil && m.upstream.current(old)) {
+		return
+	}
+	v := m.full.lastKnown(e.subject, &m.index)
+	switch {
+	case v == nil, old != nil && !old.resume().before(v.position):
+		return
+	case old == nil && v.absent() && m.knownAbsent(e.subject) == nil:
+		return
+	}
+	if e.seq != 0 && e.actual == nil {
+		e.actual = old // the server's pending reply will be a diff against the old value
+	}
+	v.kept = old != nil && old.kept // or sweepKept would never ask for the name again
+	e.value.Store(v)
+	delete(m.pending, e)
+	m.lookup.set(e, true)
+	m.cache.listeners.notify(e.subject.Kind, e.subject.Name)
+	if v.absent() {
+		m.uncharge(e)
+	} else {
+		m.cache.mentioned.add(e.subject.hash())
+	}
+	if e.charged {
+		m.deps.Saved.Put(v.record(m.cfg.Datacenter, e.subject, m.deps.Clock))
+	}
+	e.wake()
+	m.relayEntry(e)
+}
+
+// recallAll uses the full copy to answer the subscriptions that the ended session left unanswered.
+func (m *Mirror) recallAll(ended *serverSession) {
+	if m.deps.Full == nil {
+		return
+	}
+	for _, e := range m.entries {
+		if v := e.value.Load(); e.subscribed.Load() && (v == nil || v.session != ended) {
+			m.recall(e)
+			if e.value.Load() != v {
+				m.settle(e)
+			}
+		}
+	}
+}
+
+// knownAbsent returns a negative answer if the full copy shows that s does not exist, and nil otherwise. It always returns nil for
+// a remote datacenter, which may have registered the name since it became unreachable.
+func (m *Mirror) knownAbsent(s Subject) *value {
+	if v := m.full.lastKnown(s, &m.index); v != nil && v.absent() && m.cfg.LostAfter == 0 {
+		return v
+	}
+	return nil
+}
+
+// errUnknown returns a MissingError. The caller holds m.mu.
+func (m *Mirror) errUnknown(s Subject, why string) error {
+	return m.noteAbsence(s, &MissingError{s, m.cfg.Datacenter, why, m.index.hashes.has(s.hash()) || m.full.names[s] != nil})
+}
+
+// noteAbsence wraps err in a WasAbsentError if the last name index or full copy of a remote datacenter lacks s. The caller holds m.mu.
+func (m *Mirror) noteAbsence(s Subject, err error) error {
+	if m.cfg.LostAfter == 0 {
+		return err
+	}
+	last := m.full.lastKnown(s, &m.index)
+	if last == nil && m.index.lacked(s.hash(), m.entries[s]) {
+		last = m.index.absent
+	}
+	if last == nil || !last.absent() {
+		return err
+	}
+	return &WasAbsentError{err, m.stateAt(last, time.Now()).Age}
 }

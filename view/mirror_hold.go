@@ -3,8 +3,6 @@ package view
 import (
 	"errors"
 	"time"
-
-	"consul.internal/internal/notify"
 )
 
 // This file handles a relay that refuses to serve names because of a DNS token. The subscribing server keeps the session open (a
@@ -36,34 +34,6 @@ func (u *upstream) path() *serverSession {
 		return u.held.serverSession
 	}
 	return u.session.Load()
-}
-
-// hold stops using the active session for names, but keeps it open as the route of RPC calls. The caller holds m.mu.
-func (m *Mirror) hold(session *serverSession) {
-	m.deactivate()
-	m.upstream.held = &heldSession{serverSession: session, asked: time.Now()}
-	session.unfit.Store(true)
-	notify.Signal(session.doubt)
-}
-
-// handleHeld handles an event from a relay that has refused to serve names (see heldSession). An error ends the session. The caller
-// holds m.mu.
-func (m *Mirror) handleHeld(e Event) error {
-	h := m.upstream.held
-	switch {
-	case e.Heartbeat:
-		notify.Signal(h.doubt)
-		if time.Since(h.asked) >= heldRetry {
-			h.asked, h.due = time.Now(), true
-			notify.Signal(m.upstream.send)
-		}
-	case h.seq == 0 || e.Seq != h.seq: // ignore replies to Asks sent while the session was active
-	case e.End != EndUnavailable:
-		return errServed
-	case e.Refused != "":
-		m.noteUnserved(h.serverSession, e.Refused)
-	}
-	return nil
 }
 
 // nextHeldAsk returns the Ask that tests whether the relay serves names again, if a retry is due.

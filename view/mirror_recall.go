@@ -95,64 +95,6 @@ func (f *fullCopy) value(s Subject) (v *value) {
 	return v
 }
 
-// knownAbsent returns a negative answer if the full copy shows that s does not exist, and nil otherwise. It always returns nil for
-// a remote datacenter, which may have registered the name since it became unreachable.
-func (m *Mirror) knownAbsent(s Subject) *value {
-	if v := m.full.lastKnown(s, &m.index); v != nil && v.absent() && m.cfg.LostAfter == 0 {
-		return v
-	}
-	return nil
-}
-
-// recall replaces e's value with the full copy's value, if the copy is newer. The value shares memory with the copy, so it is not
-// charged to the Budget until a server confirms it.
-func (m *Mirror) recall(e *entry) {
-	old := e.value.Load()
-	if m.deps.Full == nil || e.removed || (old != nil && m.upstream.current(old)) {
-		return
-	}
-	v := m.full.lastKnown(e.subject, &m.index)
-	switch {
-	case v == nil, old != nil && !old.resume().before(v.position):
-		return
-	case old == nil && v.absent() && m.knownAbsent(e.subject) == nil:
-		return
-	}
-	if e.seq != 0 && e.actual == nil {
-		e.actual = old // the server's pending reply will be a diff against the old value
-	}
-	v.kept = old != nil && old.kept // or sweepKept would never ask for the name again
-	e.value.Store(v)
-	delete(m.pending, e)
-	m.lookup.set(e, true)
-	m.cache.listeners.notify(e.subject.Kind, e.subject.Name)
-	if v.absent() {
-		m.uncharge(e)
-	} else {
-		m.cache.mentioned.add(e.subject.hash())
-	}
-	if e.charged {
-		m.deps.Saved.Put(v.record(m.cfg.Datacenter, e.subject, m.deps.Clock))
-	}
-	e.wake()
-	m.relayEntry(e)
-}
-
-// recallAll uses the full copy to answer the subscriptions that the ended session left unanswered.
-func (m *Mirror) recallAll(ended *serverSession) {
-	if m.deps.Full == nil {
-		return
-	}
-	for _, e := range m.entries {
-		if v := e.value.Load(); e.subscribed.Load() && (v == nil || v.session != ended) {
-			m.recall(e)
-			if e.value.Load() != v {
-				m.settle(e)
-			}
-		}
-	}
-}
-
 // outdate records that lookups of the name s have seen the value v, which may be nil. This keeps the full copy from later answering
 // with older data. Call it when the mirror has no entry that remembers v.
 func (f *fullCopy) outdate(s Subject, v *value) {

@@ -4,9 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
-
-	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
 	"consul.internal/model/changefeed"
 )
@@ -19,8 +16,6 @@ const (
 	// re-register the services that are newer than the snapshot.
 	resyncWait = 10 * time.Second
 )
-
-var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new cluster that lacks names of the former one; subscribe again")
 
 // restoreWindow decides how long a mirror keeps serving the names of a cluster that has been replaced. The window opens when an
 // event comes from a new cluster. It closes:
@@ -131,22 +126,6 @@ func (w *restoreWindow) awaitsToken(sessionCluster string) bool {
 	return accepted != nil && *accepted != sessionCluster
 }
 
-// noteHistory updates the mirror if the position t, which was current at asOf, belongs to a new cluster or epoch. The caller holds m.mu.
-func (m *Mirror) noteHistory(t Position, asOf time.Time) {
-	m.restore.seen = later(m.restore.seen, asOf)
-	changed, replaced := m.restore.note(t)
-	if changed {
-		m.full.noteHistory()
-	}
-	if !replaced {
-		return
-	}
-	m.reach.reached, m.reach.wanted = 0, 0 // indexes restart in a new cluster or epoch
-	if m.deps.Replaced != nil {
-		m.deps.Replaced()
-	}
-}
-
 // Cluster returns the servers' raft cluster ID, or "" if no server has been reached yet.
 func (m *Mirror) Cluster() string {
 	m.mu.Lock()
@@ -166,50 +145,4 @@ func (m *Mirror) AwaitsRestore(cluster string) bool {
 		return true
 	}
 	return cluster != m.restore.position.Cluster && m.restore.isOpen() && !m.restore.isRepeated()
-}
-
-// keep answers the lookups waiting on e with e's stale value from a former cluster. The caller holds m.mu.
-func (m *Mirror) keep(e *entry) {
-	if !m.restore.kept {
-		m.restore.kept = true
-		m.sweepSoon()
-		m.deps.Logger.Warn(m.restore.warning(m.cfg.Datacenter),
-			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
-	}
-	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer
-	same.kept = true
-	e.value.Store(&same)
-	e.wake()
-	for sub := range e.relayed {
-		if sub.unconfirmed {
-			// The server will never confirm sub's stale value, and one unconfirmed subscription keeps the session's heartbeats from
-			// confirming any name. Make the subscriber reconnect.
-			sub.session.failed = errKept
-			sub.session.wake()
-		}
-	}
-}
-
-// sweepKept finds out whether any entry is still kept from a former cluster. The names may have been registered again, or their
-// cluster may have returned. Once the window has closed, sweepKept resubscribes to the remaining entries. The caller holds m.mu.
-func (m *Mirror) sweepKept(now time.Time) {
-	if !m.restore.kept {
-		return
-	}
-	m.restore.kept = false
-	for _, e := range m.entries {
-		switch {
-		case !m.restore.inherited(e):
-		case now.Before(m.restore.until):
-			if e.value.Load().kept {
-				m.restore.kept = true
-				return
-			}
-		case m.awaitsReplication(e, e.actual):
-			m.restore.kept = true
-		case e.subscribed.Load():
-			m.restore.kept = true // keep sweeping until the server answers
-			m.upstream.resubscribe(e)
-		}
-	}
 }

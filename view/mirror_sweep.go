@@ -1,10 +1,6 @@
 package view
 
-import (
-	"time"
-
-	"consul.internal/internal/notify"
-)
+import "time"
 
 // sweep removes unused entries and subscriptions until Close. It wakes every second only while entries are pending or kept from a
 // former cluster, because wakeups dominate an idle agent's CPU time.
@@ -32,30 +28,6 @@ func (m *Mirror) sweep() {
 			m.mu.Lock()
 			m.sweepIdle(now)
 			m.mu.Unlock()
-		}
-	}
-}
-
-// sweepSoon schedules a sweep of the entries that are pending or kept from a former cluster.
-func (m *Mirror) sweepSoon() { notify.Signal(m.sweepWanted) }
-
-func (m *Mirror) sweepPending(now time.Time) {
-	const grace = 2 * time.Second // long enough for a user to retry the query
-	for e := range m.pending {
-		if e.waiters == 0 && e.pins == 0 && now.Sub(e.since) > grace {
-			m.remove(e, nil)
-		}
-	}
-}
-
-func (m *Mirror) sweepIdle(now time.Time) {
-	limit := now.Add(-m.cfg.Idle).Unix()
-	for _, e := range m.entries {
-		if e.subscribed.Load() && e.idleSince(limit) {
-			m.unsubscribe(e)
-			if !e.charged { // the value came from the full copy, which still has it
-				m.remove(e, nil)
-			}
 		}
 	}
 }

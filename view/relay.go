@@ -73,14 +73,6 @@ type indexChanges struct {
 // name index is resent instead.
 const maxIndexChanges = 4096
 
-// relayEntry notifies e's relay subscribers that it may have changed.
-func (m *Mirror) relayEntry(e *entry) {
-	for sub := range e.relayed {
-		sub.confirmed(m.upstream.current(e.value.Load()))
-		sub.session.mark(sub)
-	}
-}
-
 // confirmed clears sub.unconfirmed if the mirror's active session has confirmed the value. Once
 // all of a session's subscriptions are confirmed, it triggers an immediate heartbeat, so that the
 // subscriber's names do not turn stale before the next regular one.
@@ -97,41 +89,6 @@ func (sub *relaySubscription) confirmed(current bool) {
 	}
 }
 
-// relayNewSession marks all answered relay subscriptions as unconfirmed after the mirror
-// reconnects.
-func (m *Mirror) relayNewSession() {
-	for s := range m.relaySessions {
-		for _, sub := range s.subscriptions {
-			if sub.answered && !sub.unconfirmed && sub.full == nil {
-				sub.unconfirmed = true
-				s.unconfirmed++
-			}
-		}
-	}
-}
-
-// relaySessionLost serves last known answers to the unanswered relay subscriptions, after the mirror has lost its session.
-func (m *Mirror) relaySessionLost() {
-	for s := range m.relaySessions {
-		for _, sub := range s.subscriptions {
-			if !sub.answered {
-				s.mark(sub)
-			}
-		}
-	}
-}
-
-// relayPathLost ends the relay sessions of other servers when the mirror's upstream session ends. The mirror's next relay chain
-// (Detour) may exceed those servers' limits.
-func (m *Mirror) relayPathLost() {
-	for s := range m.relaySessions {
-		if s.server {
-			s.failed = errNotDirect
-			s.wake()
-		}
-	}
-}
-
 // endRelayed ends all subscriptions to an entry that the mirror removes.
 func (e *entry) endRelayed(why Event) {
 	for sub := range e.relayed {
@@ -139,50 +96,6 @@ func (e *entry) endRelayed(why Event) {
 		s.drop(sub)
 		_ = s.end(sub.endEvent(why)) // if the outbox is full, the missing heartbeats end the session
 	}
-}
-
-// relayNames records changes of the name index for its subscribers.
-func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
-	m.index.all = nil
-	for s := range m.relaySessions {
-		sub := s.subscriptions[Subject{Kind: KindIndex}]
-		if sub == nil {
-			continue
-		}
-		if m.index.absent == nil {
-			s.drop(sub)
-			_ = s.end(m.indexEnd(sub)) // if the outbox is full, the missing heartbeats end the session
-			continue
-		}
-		sub.confirmed(m.upstream.current(m.index.absent))
-		n := &sub.index
-		if reset || len(n.added)+len(n.removed)+len(added)+len(removed) > maxIndexChanges {
-			*n = indexChanges{reset: true}
-		} else if !n.reset {
-			n.add(added, removed)
-		}
-		s.mark(sub)
-	}
-}
-
-// indexEnded reports whether the mirror has no name index and is not waiting for a server to send it. The caller holds m.mu.
-func (m *Mirror) indexEnded() bool {
-	e := m.index.entry
-	if !e.subscribed.Load() {
-		return true
-	}
-	return m.index.absent == nil && m.upstream.connected() && e.seq == 0 && !e.queued
-}
-
-// indexEnd returns the event that tells a subscriber why the relay has no name index.
-func (m *Mirror) indexEnd(sub *relaySubscription) Event {
-	switch {
-	case m.index.refused:
-		return sub.endEvent(endFor(ErrNoToken))
-	case m.upstream.isNarrow():
-		return sub.endEvent(endFor(ErrOtherToken))
-	}
-	return sub.endEvent(Event{End: EndLimit})
 }
 
 // add merges in newer changes. The latest change to each name wins.

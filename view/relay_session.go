@@ -2,7 +2,6 @@ package view
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -243,40 +242,6 @@ func (s *relaySession) indexEvents(sub *relaySubscription, e Event, first bool, 
 	}
 	e.Added, e.Removed = n.added, n.removed
 	return split(e)
-}
-
-// everyName returns the whole name index. All subscribers share the slice.
-func (x *nameIndex) everyName() []uint64 {
-	if x.all == nil {
-		x.all = slices.AppendSeq(make([]uint64, 0, x.hashes.len()), x.hashes.all())
-	}
-	return x.all
-}
-
-// relayHeartbeat requeues all subscriptions still awaiting their first event. If first is set, it also sends each relay session an
-// immediate heartbeat.
-//
-// A subscribing server gets an immediate heartbeat in two more cases:
-//   - It has received a change since its last heartbeat. It delays first answers to its own subscribers until the next heartbeat,
-//     and a DNS query cannot wait for two heartbeat intervals.
-//   - This mirror itself subscribes through a relay. Forwarding every heartbeat at once keeps a longer chain from aging the names.
-func (m *Mirror) relayHeartbeat(first bool) {
-	session := m.upstream.session.Load()
-	chained := session != nil && session.detour.Relays > 0
-	for s := range m.relaySessions {
-		if s.deferred {
-			s.deferred = false
-			for _, sub := range s.subscriptions {
-				if !sub.answered {
-					s.mark(sub)
-				}
-			}
-		}
-		if first || (s.server && (chained || s.beaten.before(s.newest))) {
-			s.beatNow = true
-			s.wake()
-		}
-	}
 }
 
 // cause returns why the session has ended.

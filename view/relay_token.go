@@ -3,46 +3,11 @@ package view
 import (
 	"context"
 	"errors"
-	"time"
 )
 
 // ErrServerToken is returned by MirrorConfig.MayShare if the relay's own token is at fault. The subscriber then keeps its cached
 // names and tries another server.
 var ErrServerToken = errors.New("this server's DNS token cannot read the names of the remote datacenter")
-
-// refusal returns the event that rejects a relay subscriber's ACL token, or nil if the token is
-// accepted. The caller holds m.mu, which is released while the token is resolved.
-func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
-	if m.cfg.CheckSecret && m.cfg.Blocked != nil && secret == m.upstream.secret {
-		// Check for a local block here, because the remote datacenter still accepts a token that is blocked in this one.
-		if err := m.cfg.Blocked(secret); err != nil {
-			return new(endWithoutFilter(err))
-		}
-	}
-	for m.cfg.CheckSecret && secret != m.upstream.secret {
-		other := &Event{End: EndDenied, Refused: RefusedOther}
-		if m.cfg.MayShare == nil {
-			return other
-		}
-		own, rights := m.upstream.secret, m.rightsVersion
-		m.mu.Unlock()
-		ok, err := m.cfg.MayShare(ctx, m.cfg.Datacenter, own, secret)
-		m.mu.Lock()
-		switch {
-		case own != m.upstream.secret || rights != m.rightsVersion: // the token or ACLs changed while unlocked; retry
-		case errors.Is(err, ErrServerToken):
-			m.unshared = time.Now()
-			return &Event{End: EndUnavailable, Refused: RefusedOther}
-		case err != nil:
-			return new(endWithoutFilter(err))
-		case !ok:
-			return other
-		default:
-			return nil
-		}
-	}
-	return nil
-}
 
 // hasOtherToken reports whether sub uses a different ACL token than the mirror. If so, a refusal of the mirror's token does not
 // apply to sub.

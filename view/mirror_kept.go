@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
+	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
-	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
 )
 
@@ -72,15 +74,50 @@ func (m *Mirror) askForReplication() {
 	}
 }
 
-// listNewZones adds the zones of the present cluster to a kept list of zones. It returns any entries that exceed the budget.
-// The caller holds m.mu.
-func (m *Mirror) listNewZones(e *entry) []*entry {
-	if e != m.zones.Load() || e.actual.absent() {
-		return nil
+var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new cluster that lacks names of the former one; subscribe again")
+
+// keep answers the lookups waiting on e with e's stale value from a former cluster. The caller holds m.mu.
+func (m *Mirror) keep(e *entry) {
+	if !m.restore.kept {
+		m.restore.kept = true
+		m.sweepSoon()
+		m.deps.Logger.Warn(m.restore.warning(m.cfg.Datacenter),
+			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
 	}
-	defer m.keepZones()
-	old := e.value.Load()
-	both := *old
-	both.document = &changefeed.Document{Zones: withUnlisted(e.actual.document.Zones, old.document.Zones)}
-	return m.setValue(e, old, &both)
+	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer
+	same.kept = true
+	e.value.Store(&same)
+	e.wake()
+	for sub := range e.relayed {
+		if sub.unconfirmed {
+			// The server will never confirm sub's stale value, and one unconfirmed subscription keeps the session's heartbeats from
+			// confirming any name. Make the subscriber reconnect.
+			sub.session.failed = errKept
+			sub.session.wake()
+		}
+	}
+}
+
+// sweepKept finds out whether any entry is still kept from a former cluster. The names may have been registered again, or their
+// cluster may have returned. Once the window has closed, sweepKept resubscribes to the remaining entries. The caller holds m.mu.
+func (m *Mirror) sweepKept(now time.Time) {
+	if !m.restore.kept {
+		return
+	}
+	m.restore.kept = false
+	for _, e := range m.entries {
+		switch {
+		case !m.restore.inherited(e):
+		case now.Before(m.restore.until):
+			if e.value.Load().kept {
+				m.restore.kept = true
+				return
+			}
+		case m.awaitsReplication(e, e.actual):
+			m.restore.kept = true
+		case e.subscribed.Load():
+			m.restore.kept = true // keep sweeping until the server answers
+			m.upstream.resubscribe(e)
+		}
+	}
 }

@@ -6,43 +6,8 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
-	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 )
-
-// nameIndex holds a hash of every name in a datacenter, so that lookups of nonexistent names can
-// be answered locally. It is guarded by the mirror's mu.
-type nameIndex struct {
-	entry     *entry
-	hashes    *nameSet // nil before the first event
-	all       []uint64 // hashes as a slice, for a Relay; nil after a change
-	dropped   Position // newest position of a removed entry whose name existed; an older index cannot prove absence
-	absent    *value   // shared result for all nonexistent names; nil if there is no index
-	refused   bool     // the server rejected the ACL token; resubscribe once the token works
-	refusedAt time.Time
-}
-
-// maxNames is the maximum size of a name index: about 40 MB, and more names than a
-// catalog has. Without an index, the mirror subscribes to each name that is looked up.
-const maxNames = 1 << 20
-
-// lacks reports whether a name is known not to exist. This requires an index that is fresh and
-// no older than the name's entry e, if any.
-func (x *nameIndex) lacks(hash uint64, e *entry) bool {
-	return x.lacked(hash, e) && !x.entry.mirror.stateAt(x.absent, time.Now()).Stale
-}
-
-// lacked is like lacks, but accepts a stale index.
-func (x *nameIndex) lacked(hash uint64, e *entry) bool {
-	if x.absent == nil || x.hashes.has(hash) {
-		return false
-	}
-	upTo := x.absent.resume()
-	if e != nil && upTo.before(e.value.Load().resume()) {
-		return false
-	}
-	return !upTo.before(x.dropped)
-}
 
 // handle applies an event from the server and returns any entries that exceed the budget. An
 // error ends the session.
@@ -274,65 +239,6 @@ func (m *Mirror) loseIndex() {
 	m.relayNames(true, nil, nil)
 }
 
-// join validates an event and reassembles it if it was split. It returns nil until the last part
-// arrives.
-func (en *entry) join(e Event, limit int) (*Event, error) {
-	weight := 8 * (len(e.Added) + len(e.Removed))
-	for _, c := range e.Changes {
-		if !validChange(c) || !belongs(c, e.Subject) {
-			return nil, fault.Newf(fault.Invalid, "the server sent an invalid change of %s; this agent tries another server", e.Subject)
-		}
-		weight += weigh(c)
-	}
-	p := en.parts
-	if p == nil {
-		if e.Position != (Position{}) {
-			return &e, nil
-		}
-		en.parts, en.weight = &e, weight
-		return nil, nil
-	}
-	if en.weight += weight; en.weight > limit {
-		return nil, fault.Newf(fault.Invalid,
-			"%s is too large for this agent's DNS cache: reduce its instances or their metadata", e.Subject)
-	}
-	p.Changes = append(p.Changes[:len(p.Changes):len(p.Changes)], e.Changes...)
-	p.Added = append(p.Added[:len(p.Added):len(p.Added)], e.Added...)
-	p.Removed = append(p.Removed[:len(p.Removed):len(p.Removed)], e.Removed...)
-	if e.Position == (Position{}) {
-		return nil, nil
-	}
-	en.parts = nil
-	p.Position = e.Position
-	return p, nil
-}
-
-// belongs reports whether the change c, which must be valid, applies to s.
-func belongs(c changefeed.Change, s Subject) bool {
-	switch s.Kind {
-	case KindService:
-		if c.Resolver != nil {
-			return catalog.EqualFold(c.Resolver.Service, s.Name)
-		}
-		return c.Instance != nil && catalog.EqualFold(c.Instance.Service.Name, s.Name)
-	case KindNode:
-		return c.Node != nil && catalog.EqualFold(c.Node.Name, s.Name)
-	case KindAddress:
-		return true
-	case KindZone:
-		return c.Op == changefeed.ZonePatch && c.Patch.Head.Name == s.Name
-	case KindEndpoints:
-		switch c.Op {
-		case changefeed.MeshSet, changefeed.MeshGone:
-			return EndpointsSubject(c.Mesh.Service) == s
-		case changefeed.InstanceSet:
-			return EndpointsSubject(c.Instance.Service.MeshService()) == s
-		}
-		return c.Op == changefeed.InstanceGone
-	}
-	return (c.Op == changefeed.DocumentSet || c.Op == changefeed.DocumentGone) && documentSubject(c.Document) == s
-}
-
 func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) error {
 	x := &m.index
 	if x.absent != nil && e.Position.before(x.absent.resume()) {
@@ -369,47 +275,46 @@ func (m *Mirror) handleIndex(session *serverSession, e *Event, asOf time.Time) e
 	return nil
 }
 
-// setValue publishes and saves a new value for e, and returns any entries that exceed the budget.
-func (m *Mirror) setValue(e *entry, old, now *value) []*entry {
-	var excess []*entry
-	same := old != nil && now.content == old.content
-	e.value.Store(now)
-	if !now.absent() {
-		m.cache.mentioned.add(e.subject.hash())
+// noteHistory updates the mirror if the position t, which was current at asOf, belongs to a new cluster or epoch. The caller holds m.mu.
+func (m *Mirror) noteHistory(t Position, asOf time.Time) {
+	m.restore.seen = later(m.restore.seen, asOf)
+	changed, replaced := m.restore.note(t)
+	if changed {
+		m.full.noteHistory()
 	}
-	if old != nil && old.session == now.session {
-		m.cache.listeners.notifyDocument(e.subject, old.document, now.document)
-	} else {
-		m.cache.listeners.notify(e.subject.Kind, e.subject.Name)
+	if !replaced {
+		return
 	}
-	delete(m.pending, e)
-	if now.absent() {
-		if e.pins == 0 {
-			m.remove(e, nil)
-			return nil
-		}
-		m.lookup.set(e, true)
-		m.uncharge(e)
-	} else {
-		m.lookup.set(e, true)
-		if !same || !e.charged || old.position.Cluster != now.position.Cluster {
-			// Also save an unchanged value from a new cluster. Otherwise a restart would attribute it to the former cluster.
-			e.charged = true
-			excess = m.deps.Budget.charge(e, now.weight())
-			m.deps.Saved.Put(now.record(m.cfg.Datacenter, e.subject, m.deps.Clock))
-		}
+	m.reach.reached, m.reach.wanted = 0, 0 // indexes restart in a new cluster or epoch
+	if m.deps.Replaced != nil {
+		m.deps.Replaced()
 	}
-	e.wake()
-	m.relayEntry(e)
-	m.settle(e) // the lookup that wanted this entry may already have timed out
-	return excess
 }
 
-// uncharge removes a name that no longer exists from the budget and from disk.
-func (m *Mirror) uncharge(e *entry) {
-	if e.charged {
-		e.charged = false
-		m.deps.Budget.release(e)
-		m.deps.Saved.Drop(m.cfg.Datacenter, e.subject, false)
+// patch applies the DNS zone patch in e to old, which may be nil. It returns an event that carries the resulting zone as a
+// document. patch releases m.mu while it works, because patching a large zone takes longer than lookups may wait. It returns nil if
+// the subscription was replaced or ended in the meantime.
+func (m *Mirror) patch(en *entry, old *value, e *Event) (*Event, error) {
+	var d *changefeed.Document
+	if old != nil {
+		d = old.document
 	}
+	m.mu.Unlock()
+	z, err := Patched(zoneOf(d), e.Changes)
+	m.mu.Lock()
+	if err != nil {
+		return nil, fault.Newf(fault.Invalid, "the server sent a change of %s that does not fit; this agent reconnects: %w", e.Subject, err)
+	}
+	if en.seq != e.Seq {
+		return nil, nil
+	}
+	out := *e
+	out.Reset, out.Changes = true, nil
+	if z != zoneOf(d) {
+		d = &changefeed.Document{Zone: z}
+	}
+	if z != nil {
+		out.Changes = documentChanges(d)
+	}
+	return &out, nil
 }

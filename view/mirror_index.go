@@ -1,0 +1,68 @@
+package view
+
+import (
+	"slices"
+	"time"
+)
+
+// nameIndex holds a hash of every name in a datacenter, so that lookups of nonexistent names can
+// be answered locally. It is guarded by the mirror's mu.
+type nameIndex struct {
+	entry     *entry
+	hashes    *nameSet // nil before the first event
+	all       []uint64 // hashes as a slice, for a Relay; nil after a change
+	dropped   Position // newest position of a removed entry whose name existed; an older index cannot prove absence
+	absent    *value   // shared result for all nonexistent names; nil if there is no index
+	refused   bool     // the server rejected the ACL token; resubscribe once the token works
+	refusedAt time.Time
+}
+
+// absence exposes the name index to lock-free readers. It is immutable except for the contents
+// of hashes.
+type absence struct {
+	hashes  *nameSet
+	proof   *value   // shared result for all nonexistent names
+	dropped Position // copy of nameIndex.dropped
+	parents bool     // whether any node name contains a dot
+}
+
+// maxNames is the maximum size of a name index: about 40 MB, and more names than a
+// catalog has. Without an index, the mirror subscribes to each name that is looked up.
+const maxNames = 1 << 20
+
+// lacks reports whether a name is known not to exist. This requires an index that is fresh and
+// no older than the name's entry e, if any.
+func (x *nameIndex) lacks(hash uint64, e *entry) bool {
+	return x.lacked(hash, e) && !x.entry.mirror.stateAt(x.absent, time.Now()).Stale
+}
+
+// lacked is like lacks, but accepts a stale index.
+func (x *nameIndex) lacked(hash uint64, e *entry) bool {
+	if x.absent == nil || x.hashes.has(hash) {
+		return false
+	}
+	upTo := x.absent.resume()
+	if e != nil && upTo.before(e.value.Load().resume()) {
+		return false
+	}
+	return !upTo.before(x.dropped)
+}
+
+// everyName returns the whole name index. All subscribers share the slice.
+func (x *nameIndex) everyName() []uint64 {
+	if x.all == nil {
+		x.all = slices.AppendSeq(make([]uint64, 0, x.hashes.len()), x.hashes.all())
+	}
+	return x.all
+}
+
+// publishAbsence publishes the name index for Lacks. mu is held.
+func (m *Mirror) publishAbsence() {
+	defer m.cache.names.Add(1)
+	x := &m.index
+	if x.absent == nil || x.hashes == nil {
+		m.cache.absence.Store(nil)
+		return
+	}
+	m.cache.absence.Store(&absence{x.hashes, x.absent, x.dropped, x.hashes.has(anyParent)})
+}
