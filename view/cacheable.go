@@ -3,7 +3,6 @@ package view
 import (
 	"hash/maphash"
 	"slices"
-	"sync/atomic"
 	"time"
 )
 
@@ -111,7 +110,7 @@ func (m *Mirror) Validity(datacenter string) Validity {
 	st := m.freshnessAt(now)
 	v := Validity{
 		Index: st.Index, Touch: m.cfg.Idle / touchesPerIdle, Stale: st.Stale,
-		names: m.cache.names.Load(), lost: m.judge.lostAt(now), age: st.Age, staleAfter: m.cfg.StaleAfter, lostAfter: m.cfg.LostAfter,
+		names: m.index.version.Load(), lost: m.judge.lostAt(now), age: st.Age, staleAfter: m.cfg.StaleAfter, lostAfter: m.cfg.LostAfter,
 	}
 	if session == nil {
 		return v
@@ -127,16 +126,8 @@ func (m *Mirror) Validity(datacenter string) Validity {
 // not see cache hits, and would treat the name as idle or least recently used.
 const touchesPerIdle = 10
 
-// cacheHints holds the state that a Mirror needs to implement Cacheable.
-type cacheHints struct {
-	mentioned *nameSet                // hashes of names known from events to exist, even if not yet in the name index
-	absence   atomic.Pointer[absence] // nil without a name index
-	names     atomic.Uint64           // incremented whenever the absence field or its hashes change
-	listeners listeners               // guarded by the mirror's mu
-}
-
 func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
-	a := m.cache.absence.Load()
+	a := m.index.published.Load()
 	if a == nil || a.proof.session == nil || a.proof.session != m.upstream.session.Load() {
 		return false
 	}
@@ -151,7 +142,7 @@ func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 		return false
 	}
 	// A name's own entry takes precedence over the name index.
-	if a.hashes.has(hash) || m.cache.mentioned.has(hash) {
+	if a.hashes.has(hash) || m.entries.mentioned.has(hash) {
 		return false
 	}
 	isParent := k == KindNode && a.parents && a.hashes.has(hashOf(kindParent, name))
@@ -161,5 +152,5 @@ func (m *Mirror) Lacks(datacenter string, k Kind, name []byte) bool {
 func (m *Mirror) OnChange(changed func(datacenter string, s Subject)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.cache.listeners = m.cache.listeners.with(func(s Subject) { changed("", s) })
+	m.entries.listeners = m.entries.listeners.with(func(s Subject) { changed("", s) })
 }

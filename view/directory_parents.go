@@ -98,7 +98,7 @@ func (m *Mirror) Below(_ context.Context, datacenter, name string) bool {
 	if m.own(datacenter) != nil {
 		return false
 	}
-	if a := m.cache.absence.Load(); a != nil {
+	if a := m.index.published.Load(); a != nil {
 		return a.hashes.has(hashOf(kindParent, name))
 	}
 	return m.belowInCopy(name)

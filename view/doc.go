@@ -8,6 +8,9 @@
 // and periodic heartbeats. A Mirror is the subscribing side: it subscribes to the names that callers look up, and serves the last
 // known answers while disconnected. It opens sessions through a Source, which picks the server.
 //
+// A Subject is what one subscription covers, such as a service, a node or an address. A document is the content of a Subject that
+// is one object rather than a list, such as a DNS zone or the list of zones. The comment on Mirror lists the types that it consists of.
+//
 // Files are grouped by prefix. The directory*, feed*, mirror* and relay* files implement the types with those names. The session*
 // files define the protocol between them, and service* and document* define the content. The cacheable* files let a cache check
 // that an answer is still valid.

@@ -125,7 +125,7 @@ func (l *Local) lastZone(apex string) *dnszone.Zone {
 
 // lastZone returns the copy of a fall-through DNS zone that the mirror kept when its token was refused or replaced, or nil.
 func (m *Mirror) lastZone(apex string) *dnszone.Zone {
-	z, _ := m.lastZones.Load(apex)
+	z, _ := m.zones.last.Load(apex)
 	last, _ := z.(*dnszone.Zone)
 	return last
 }
@@ -181,7 +181,7 @@ func Patched(z *dnszone.Zone, changes []changefeed.Change) (*dnszone.Zone, error
 // so recursion works without servers. While the token is refused, Zones returns the last known list. Lookups in those zones then
 // fail instead of leaking private names to the recursors.
 func (m *Mirror) Zones(ctx context.Context) *dnszone.List {
-	e := m.zones.Load()
+	e := m.zones.list.Load()
 	if e == nil {
 		return nil
 	}
@@ -189,7 +189,7 @@ func (m *Mirror) Zones(ctx context.Context) *dnszone.List {
 	if session := m.upstream.session.Load(); v == nil && session != nil && session.zones && e.subscribed.Load() {
 		v, _ = m.query(ctx, e.subject) // nil on error
 	}
-	if v = cmp.Or(v, m.listed.Load()); v == nil {
+	if v = cmp.Or(v, m.zones.listed.Load()); v == nil {
 		return nil
 	}
 	e.touch(time.Now())

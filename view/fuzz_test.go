@@ -41,9 +41,9 @@ func FuzzEvent(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, one, two []byte) {
 		m := bareMirror(t)
-		session := m.attach(Peer{})
+		session := m.receiver.attach(Peer{})
 		for i, s := range []Subject{Subject{KindService, "web"}, {KindNode, "n"}, {KindAddress, "192.0.2.1"}} {
-			e := m.add(s)
+			e := m.entries.add(s)
 			e.subscribed.Store(true)
 			e.reserved, e.seq = true, uint64(i+1)
 		}
@@ -53,7 +53,7 @@ func FuzzEvent(f *testing.F) {
 			if cbor.Unmarshal(b, &e) != nil {
 				continue
 			}
-			excess, _ := m.handle(session, e, time.Now()) // any error is fine
+			excess, _ := m.receiver.handle(session, e, time.Now()) // any error is fine
 			forget(excess)
 		}
 		for _, name := range []string{"web", "n"} {

@@ -5,11 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/logx"
 )
 
 // Mirror caches the names that callers have looked up in one datacenter. It keeps them current by subscribing through a Source, and
@@ -34,7 +31,11 @@ import (
 //     see upstream.awaited.
 //   - Awaiting a restore: the servers form a new cluster. Names missing from that cluster are served as stale; see restoreWindow.
 //
-// The full copy has its own FullState. All parts of a Mirror share mu, because one event changes several parts together.
+// The full copy has its own FullState.
+//
+// Mirror itself has the life cycle and the lookups. The rest is in parts, each of which lists the other parts that it uses. Events
+// flow from the connector through the receiver into the entries, and on to lookups and to downstream. All parts share mu, because one
+// event changes several parts together.
 type Mirror struct {
 	cfg  MirrorConfig // immutable; upstream.secret holds the current token
 	deps MirrorDeps
@@ -42,41 +43,24 @@ type Mirror struct {
 	end  context.CancelFunc
 	wg   sync.WaitGroup
 
-	lookup    lookup
-	upstream  upstream
-	connector connector
-	cache     cacheHints
+	connector connector // keeps a session open
+	confirm   confirmer // limits the checks of names that the index lacks
 
-	sweepWanted chan struct{} // requests a sweep; capacity 1
-	far         atomic.Bool   // the server's round trip needs a longer wait than cfg.Wait
-
-	last   atomic.Pointer[value] // latest confirmation from a server, or nil if there is none yet; written under mu
-	zones  atomic.Pointer[entry] // entry for the list of DNS zones, or nil
-	listed atomic.Pointer[value] // last known list of DNS zones, or nil; outlives the zones entry
-
-	mu            sync.Mutex // guards the fields below, upstream and all entries
-	entries       map[Subject]*entry
-	pending       map[*entry]struct{} // entries awaiting their first answer
-	index         nameIndex
-	full          fullCopy
-	reach         reach
-	restore       restoreWindow
-	judge         judge
-	distance      distance
-	unshared      time.Time // when a Relay last refused a subscriber because of the mirror's own token
-	unserved      error     // why the last relay refused to serve this mirror's token; nil once a server answers
-	unservedAt    time.Time
-	rightsVersion uint64 // incremented by each Relay.Reauthorize call
-	phase         phase
-	stats         MirrorStats
-	limitLog      logx.Throttle
-	unservedLog   logx.Throttle
-	confirm       confirmer
-	relaySessions map[*relaySession]struct{} // sessions of the mirror's Relay
-	eager         map[*entry]bool            // DNS zones that are pinned by keepZones
-	zonesAsked    time.Time
-	lastZones     sync.Map // fall-through DNS zones kept after losing the token, by apex
-	hadZones      bool     // entries may contain DNS zones
+	mu         sync.Mutex // guards the fields below and all entries, unless a part says otherwise
+	phase      phase
+	timeouts   uint64        // MirrorStats.Timeouts
+	upstream   upstream      // the state of the session
+	receiver   receiver      // applies the session's events
+	entries    entryTable    // the names that were looked up
+	index      nameIndex     // which names exist
+	zones      zoneFollower  // the list of DNS zones
+	full       fullCopy      // all names, for outages
+	restore    restoreWindow // how long a replaced cluster's names count
+	kept       keptNames     // those names
+	downstream downstream    // the sessions of the Relay
+	reach      reach         // waits for a raft index
+	judge      judge         // whether the datacenter is lost
+	distance   distance      // the round trip to the server
 }
 
 // phase says how far a Mirror is in its life cycle.
@@ -116,27 +100,45 @@ func NewMirror(cfg MirrorConfig, deps MirrorDeps) (*Mirror, error) {
 	if deps.Saved == nil {
 		deps.Saved = noStorage{}
 	}
-	m := &Mirror{
-		cfg: cfg, deps: deps, sweepWanted: make(chan struct{}, 1),
-		entries: map[Subject]*entry{}, pending: map[*entry]struct{}{}, relaySessions: map[*relaySession]struct{}{},
-	}
-	m.confirm.limit, m.confirm.pause = cfg.Confirm, cfg.ConfirmPause
-	m.judge = newJudge(cfg, deps, m.wakePending)
-	m.cache.mentioned = newNameSet()
-	m.upstream = newUpstream(cfg.Secret)
-	m.connector = connector{
-		cfg: &m.cfg, source: deps.Source, members: deps.Members, clock: deps.Clock, log: deps.Logger,
-		handler: m, send: m.upstream.send,
-	}
+	m := &Mirror{cfg: cfg, deps: deps}
 	m.life, m.end = context.WithCancel(context.Background())
-	m.index.entry = &entry{mirror: m, subject: Subject{Kind: KindIndex}, builtin: true}
+	m.assemble()
+	return m, nil
+}
+
+// assemble creates the parts of m, and gives each the parts that it uses.
+func (m *Mirror) assemble() {
+	cfg, deps := &m.cfg, &m.deps
+	m.confirm = confirmer{limit: cfg.Confirm, pause: cfg.ConfirmPause}
+	m.distance = distance{wait: cfg.Wait}
+	m.judge = newJudge(m.cfg, m.deps, m.entries.wakePending)
+	m.upstream = newUpstream(cfg.Secret)
+	m.index = nameIndex{entry: &entry{subject: Subject{Kind: KindIndex}, builtin: true}, clock: deps.Clock, staleAfter: cfg.StaleAfter}
 	m.index.entry.subscribed.Store(true)
-	m.reach = reach{entry: &entry{mirror: m, subject: probeSubject(), builtin: true}, changed: make(chan struct{})}
+	m.reach = reach{entry: &entry{subject: probeSubject(), builtin: true}, changed: make(chan struct{})}
 	m.full = newFullCopy(fullDeps{
 		datacenter: cfg.Datacenter, budget: deps.Full, upstream: &m.upstream, restore: &m.restore,
 		herdTime: m.connector.herdTime, clock: deps.Clock, log: deps.Logger,
 	})
-	return m, nil
+	m.entries = newEntryTable(entryDeps{
+		mu: &m.mu, cfg: cfg, phase: &m.phase, budget: deps.Budget, saved: deps.Saved, clock: deps.Clock, log: deps.Logger,
+		upstream: &m.upstream, index: &m.index, full: &m.full, judge: &m.judge, onRefused: m.zones.keepLast,
+	})
+	m.zones = zoneFollower{enabled: cfg.Zones, lostToken: deps.LostToken, entries: &m.entries, full: &m.full, restore: &m.restore}
+	m.kept = keptNames{
+		mu: &m.mu, datacenter: cfg.Datacenter, zonesPending: deps.ZonesPending, log: deps.Logger,
+		restore: &m.restore, entries: &m.entries, upstream: &m.upstream,
+	}
+	m.downstream = downstream{mu: &m.mu, cfg: cfg, upstream: &m.upstream, index: &m.index, sessions: map[*relaySession]struct{}{}}
+	m.receiver = receiver{
+		mu: &m.mu, cfg: cfg, deps: deps, doubts: m.connector.doubts,
+		upstream: &m.upstream, entries: &m.entries, index: &m.index, zones: &m.zones, full: &m.full, restore: &m.restore, kept: &m.kept,
+		downstream: &m.downstream, reach: &m.reach, judge: &m.judge, distance: &m.distance, confirm: &m.confirm,
+	}
+	m.connector = connector{
+		cfg: cfg, source: deps.Source, members: deps.Members, clock: deps.Clock, log: deps.Logger,
+		handler: &m.receiver, send: m.upstream.send,
+	}
 }
 
 // Open loads the saved names and starts connecting to a server in the background.
@@ -151,9 +153,9 @@ func (m *Mirror) Open(context.Context) error {
 	excess := m.load()
 	m.restore.loaded = m.upstream.floor
 	m.restore.noteAccepted(m.upstream.floor.Cluster)
-	m.subscribeZones()
-	m.hadZones = true
-	m.keepZones()
+	m.zones.subscribe()
+	m.zones.hadZones = true
+	m.zones.followList()
 	m.mu.Unlock()
 	forget(excess)
 	m.wg.Go(func() { m.connector.run(m.life) })
@@ -170,7 +172,7 @@ func (m *Mirror) Close() error {
 	if m.phase == phaseOpen {
 		m.phase = phaseClosed
 	}
-	relayed := slices.Collect(maps.Keys(m.relaySessions))
+	relayed := slices.Collect(maps.Keys(m.downstream.sessions))
 	m.mu.Unlock()
 	m.end()
 	for _, s := range relayed {
@@ -184,20 +186,13 @@ func (m *Mirror) Close() error {
 func (m *Mirror) load() (excess []*entry) {
 	for _, r := range m.deps.Saved.Load(m.cfg.Datacenter) {
 		v := r.value()
-		if v == nil || m.entries[r.Subject] != nil {
+		if v == nil || m.entries.bySubject[r.Subject] != nil {
 			continue
 		}
 		scrubDefinitions(m.deps.Saved, r, v)
 		m.dateLoaded(v)
-		e := m.add(r.Subject)
-		delete(m.pending, e)
-		e.used.Store(m.deps.Clock.Wall(v.asOf).Unix())
-		e.value.Store(v)
-		m.cache.mentioned.add(r.Subject.hash())
-		e.charged = true
-		m.lookup.set(e, true)
 		m.noteLoaded(v)
-		excess = append(excess, m.deps.Budget.charge(e, v.weight())...)
+		excess = append(excess, m.entries.addSaved(r.Subject, v)...)
 	}
 	if m.deps.Full != nil {
 		if complete := m.full.load(m.dateLoaded); complete != nil {
@@ -218,8 +213,8 @@ func (m *Mirror) dateLoaded(v *value) {
 
 // noteLoaded records the position and the age of a saved value.
 func (m *Mirror) noteLoaded(v *value) {
-	if last := m.last.Load(); last == nil || v.asOf.After(last.asOf) {
-		m.last.Store(v)
+	if last := m.upstream.last.Load(); last == nil || v.asOf.After(last.asOf) {
+		m.upstream.last.Store(v)
 		if v.position.Cluster != m.upstream.floor.Cluster {
 			m.upstream.floor = v.position
 		}
@@ -233,10 +228,13 @@ func (m *Mirror) noteLoaded(v *value) {
 func (m *Mirror) Stats() MirrorStats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st := m.stats
-	st.Connected, st.Relayed = m.upstream.connected(), len(m.relaySessions)
-	st.Names, st.Pending, st.Index = len(m.entries)-len(m.pending), len(m.pending), m.index.hashes.len()
-	if e := m.zones.Load(); e != nil && !e.removed {
+	st := MirrorStats{
+		Sessions: m.receiver.sessions, Events: m.receiver.events, Dropped: m.receiver.dropped,
+		Refused: m.entries.refusedLookups, Timeouts: m.timeouts,
+	}
+	st.Connected, st.Relayed = m.upstream.connected(), len(m.downstream.sessions)
+	st.Names, st.Pending, st.Index = len(m.entries.bySubject)-len(m.entries.pending), len(m.entries.pending), m.index.hashes.len()
+	if e := m.zones.list.Load(); e != nil && !e.removed {
 		st.Names-- // exclude the list of DNS zones, to which every agent subscribes
 	}
 	st.Full = FullStats{m.full.state, m.full.proof != nil, len(m.full.names), m.full.bytes}
@@ -249,11 +247,11 @@ func (m *Mirror) Forget() {
 	defer m.mu.Unlock()
 	gone := fault.Newf(fault.NotFound,
 		"datacenter %q no longer exists: \"consul catalog datacenters\" lists the known ones", m.cfg.Datacenter)
-	for _, e := range m.entries {
-		m.remove(e, gone)
+	for _, e := range m.entries.bySubject {
+		m.entries.remove(e, gone)
 	}
 	m.index.hashes, m.index.absent = nil, nil
-	m.last.Store(nil)
+	m.upstream.last.Store(nil)
 	m.full.forget()
-	m.publishAbsence()
+	m.index.publish()
 }

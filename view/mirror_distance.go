@@ -1,6 +1,9 @@
 package view
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 const (
 	// maxWait is the longest wait for a name that is not in memory. It is just under the 500 ms that a DNS
@@ -13,10 +16,12 @@ const (
 	waitSlack = 10 * time.Millisecond
 )
 
-// distance holds the last two measurements of the round trip to the server. The mirror's mu guards it.
+// distance holds the last two measurements of the round trip to the server. The mirror's mu guards all fields except far.
 type distance struct {
 	samples [2]time.Duration
-	at      time.Time // when the latest sample was taken
+	at      time.Time     // when the latest sample was taken
+	wait    time.Duration // MirrorConfig.Wait
+	far     atomic.Bool   // the round trip needs a longer wait than that
 }
 
 // allowance returns how long the server may take for a reply. It uses the lesser measurement, because one slow
@@ -26,12 +31,11 @@ func (d *distance) allowance() time.Duration {
 }
 
 // Far reports whether the server is so far away that lookups wait longer than MirrorConfig.Wait.
-func (m *Mirror) Far() bool { return m.far.Load() }
+func (m *Mirror) Far() bool { return m.distance.far.Load() }
 
 // measure records the round-trip time of an Ask that was sent at the given time. Overlapping Asks count once, because one stall
-// delays them all. Samples above maxWait are ignored, because no lookup waits that long. The caller holds m.mu.
-func (m *Mirror) measure(asked time.Time, sample time.Duration) {
-	d := &m.distance
+// delays them all. Samples above maxWait are ignored, because no lookup waits that long.
+func (d *distance) measure(asked time.Time, sample time.Duration) {
 	if asked.Before(d.at) || sample > maxWait {
 		return
 	}
@@ -39,7 +43,7 @@ func (m *Mirror) measure(asked time.Time, sample time.Duration) {
 		d.samples[0] = sample
 	}
 	d.samples, d.at = [2]time.Duration{sample, d.samples[0]}, time.Now()
-	m.far.Store(d.allowance() > m.cfg.Wait)
+	d.far.Store(d.allowance() > d.wait)
 }
 
 // waitUntil returns the deadline for a lookup of the entry e. began is the lookup's start time. The caller holds m.mu.

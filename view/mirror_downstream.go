@@ -3,13 +3,33 @@ package view
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 )
 
-// relayNewSession marks all answered relay subscriptions as unconfirmed after the mirror
+// downstream holds the sessions of a mirror's Relay. It checks their tokens, and tells them what happens to the mirror's own
+// session and name index. The entries and the full copy notify their own subscribers.
+//
+// A subscriber must never take old data for current. After a reconnect its answered subscriptions are therefore unconfirmed, and its
+// heartbeats carry no position until the new server has confirmed them all. Another server's session ends with the mirror's session.
+//
+// The receiver reports the events. Relay and relaySession add and remove sessions, and ask about tokens and the name index. The
+// caller of each method holds mu.
+type downstream struct {
+	mu       *sync.Mutex // the mirror's; refusal releases it for a while
+	cfg      *MirrorConfig
+	upstream *upstream // read-only
+	index    *nameIndex
+
+	sessions      map[*relaySession]struct{}
+	unshared      time.Time // when a subscriber was last refused because of the mirror's own token
+	rightsVersion uint64    // incremented by each Relay.Reauthorize call
+}
+
+// newSession marks all answered relay subscriptions as unconfirmed after the mirror
 // reconnects.
-func (m *Mirror) relayNewSession() {
-	for s := range m.relaySessions {
+func (d *downstream) newSession() {
+	for s := range d.sessions {
 		for _, sub := range s.subscriptions {
 			if sub.answered && !sub.unconfirmed && sub.full == nil {
 				sub.unconfirmed = true
@@ -19,9 +39,9 @@ func (m *Mirror) relayNewSession() {
 	}
 }
 
-// relaySessionLost serves last known answers to the unanswered relay subscriptions, after the mirror has lost its session.
-func (m *Mirror) relaySessionLost() {
-	for s := range m.relaySessions {
+// sessionLost serves last known answers to the unanswered relay subscriptions, after the mirror has lost its session.
+func (d *downstream) sessionLost() {
+	for s := range d.sessions {
 		for _, sub := range s.subscriptions {
 			if !sub.answered {
 				s.mark(sub)
@@ -30,10 +50,10 @@ func (m *Mirror) relaySessionLost() {
 	}
 }
 
-// relayPathLost ends the relay sessions of other servers when the mirror's upstream session ends. The mirror's next relay chain
+// pathLost ends the relay sessions of other servers when the mirror's upstream session ends. The mirror's next relay chain
 // (Detour) may exceed those servers' limits.
-func (m *Mirror) relayPathLost() {
-	for s := range m.relaySessions {
+func (d *downstream) pathLost() {
+	for s := range d.sessions {
 		if s.server {
 			s.failed = errNotDirect
 			s.wake()
@@ -41,20 +61,20 @@ func (m *Mirror) relayPathLost() {
 	}
 }
 
-// relayNames records changes of the name index for its subscribers.
-func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
-	m.index.all = nil
-	for s := range m.relaySessions {
+// indexChanged records changes of the name index for its subscribers.
+func (d *downstream) indexChanged(reset bool, added, removed []uint64) {
+	d.index.all = nil
+	for s := range d.sessions {
 		sub := s.subscriptions[Subject{Kind: KindIndex}]
 		if sub == nil {
 			continue
 		}
-		if m.index.absent == nil {
+		if d.index.absent == nil {
 			s.drop(sub)
-			_ = s.end(m.indexEnd(sub)) // if the outbox is full, the missing heartbeats end the session
+			_ = s.end(d.indexEnd(sub)) // if the outbox is full, the missing heartbeats end the session
 			continue
 		}
-		sub.confirmed(m.upstream.current(m.index.absent))
+		sub.confirmed(d.upstream.current(d.index.absent))
 		n := &sub.index
 		if reset || len(n.added)+len(n.removed)+len(added)+len(removed) > maxIndexChanges {
 			*n = indexChanges{reset: true}
@@ -65,37 +85,37 @@ func (m *Mirror) relayNames(reset bool, added, removed []uint64) {
 	}
 }
 
-// indexEnded reports whether the mirror has no name index and is not waiting for a server to send it. The caller holds m.mu.
-func (m *Mirror) indexEnded() bool {
-	e := m.index.entry
+// indexEnded reports whether the mirror has no name index and is not waiting for a server to send it.
+func (d *downstream) indexEnded() bool {
+	e := d.index.entry
 	if !e.subscribed.Load() {
 		return true
 	}
-	return m.index.absent == nil && m.upstream.connected() && e.seq == 0 && !e.queued
+	return d.index.absent == nil && d.upstream.connected() && e.seq == 0 && !e.queued
 }
 
 // indexEnd returns the event that tells a subscriber why the relay has no name index.
-func (m *Mirror) indexEnd(sub *relaySubscription) Event {
+func (d *downstream) indexEnd(sub *relaySubscription) Event {
 	switch {
-	case m.index.refused:
+	case d.index.refused:
 		return sub.endEvent(endFor(ErrNoToken))
-	case m.upstream.isNarrow():
+	case d.upstream.isNarrow():
 		return sub.endEvent(endFor(ErrOtherToken))
 	}
 	return sub.endEvent(Event{End: EndLimit})
 }
 
-// relayHeartbeat requeues all subscriptions still awaiting their first event. If first is set, it also sends each relay session an
+// heartbeat requeues all subscriptions still awaiting their first event. If first is set, it also sends each relay session an
 // immediate heartbeat.
 //
 // A subscribing server gets an immediate heartbeat in two more cases:
 //   - It has received a change since its last heartbeat. It delays first answers to its own subscribers until the next heartbeat,
 //     and a DNS query cannot wait for two heartbeat intervals.
 //   - This mirror itself subscribes through a relay. Forwarding every heartbeat at once keeps a longer chain from aging the names.
-func (m *Mirror) relayHeartbeat(first bool) {
-	session := m.upstream.session.Load()
+func (d *downstream) heartbeat(first bool) {
+	session := d.upstream.session.Load()
 	chained := session != nil && session.detour.Relays > 0
-	for s := range m.relaySessions {
+	for s := range d.sessions {
 		if s.deferred {
 			s.deferred = false
 			for _, sub := range s.subscriptions {
@@ -112,27 +132,27 @@ func (m *Mirror) relayHeartbeat(first bool) {
 }
 
 // refusal returns the event that rejects a relay subscriber's ACL token, or nil if the token is
-// accepted. The caller holds m.mu, which is released while the token is resolved.
-func (m *Mirror) refusal(ctx context.Context, secret string) *Event {
-	if m.cfg.CheckSecret && m.cfg.Blocked != nil && secret == m.upstream.secret {
+// accepted. The caller holds mu, which is released while the token is resolved.
+func (d *downstream) refusal(ctx context.Context, secret string) *Event {
+	if d.cfg.CheckSecret && d.cfg.Blocked != nil && secret == d.upstream.secret {
 		// Check for a local block here, because the remote datacenter still accepts a token that is blocked in this one.
-		if err := m.cfg.Blocked(secret); err != nil {
+		if err := d.cfg.Blocked(secret); err != nil {
 			return new(endWithoutFilter(err))
 		}
 	}
-	for m.cfg.CheckSecret && secret != m.upstream.secret {
+	for d.cfg.CheckSecret && secret != d.upstream.secret {
 		other := &Event{End: EndDenied, Refused: RefusedOther}
-		if m.cfg.MayShare == nil {
+		if d.cfg.MayShare == nil {
 			return other
 		}
-		own, rights := m.upstream.secret, m.rightsVersion
-		m.mu.Unlock()
-		ok, err := m.cfg.MayShare(ctx, m.cfg.Datacenter, own, secret)
-		m.mu.Lock()
+		own, rights := d.upstream.secret, d.rightsVersion
+		d.mu.Unlock()
+		ok, err := d.cfg.MayShare(ctx, d.cfg.Datacenter, own, secret)
+		d.mu.Lock()
 		switch {
-		case own != m.upstream.secret || rights != m.rightsVersion: // the token or ACLs changed while unlocked; retry
+		case own != d.upstream.secret || rights != d.rightsVersion: // the token or ACLs changed while unlocked; retry
 		case errors.Is(err, ErrServerToken):
-			m.unshared = time.Now()
+			d.unshared = time.Now()
 			return &Event{End: EndUnavailable, Refused: RefusedOther}
 		case err != nil:
 			return new(endWithoutFilter(err))

@@ -12,7 +12,7 @@ import (
 
 // entry is a Mirror's state for one subject. Fields used by lock-free readers are atomic.
 type entry struct {
-	mirror     *Mirror
+	owner      *entryTable // nil if the entry is builtin
 	subject    Subject
 	value      atomic.Pointer[value] // nil before the first answer
 	subscribed atomic.Bool           // subscribed now, or will be once a session is open

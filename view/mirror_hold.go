@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// This file handles a relay that refuses to serve names because of a DNS token. The subscribing server keeps the session open (a
-// "held" session), because RPC calls from that server and its subscribers follow the session's route, and must work regardless of
+// A relay may refuse to serve names because of a DNS token. The subscribing server then keeps the session open (a "held" session;
+// see receiver.hold), because RPC calls from that server and its subscribers follow the session's route, and must work regardless of
 // the DNS token.
 //
 // For lookups, the mirror acts as if disconnected: it serves last known answers, searches for another server, and periodically

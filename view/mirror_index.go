@@ -2,11 +2,17 @@ package view
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"consul.internal/internal/boottime"
 )
 
 // nameIndex holds a hash of every name in a datacenter, so that lookups of nonexistent names can
-// be answered locally. It is guarded by the mirror's mu.
+// be answered locally. The receiver fills it from a subscription of KindIndex.
+//
+// Whoever changes hashes, absent or dropped calls publish before releasing the mirror's mu. That lock guards all fields except
+// published and version, which the DNS fast path reads.
 type nameIndex struct {
 	entry     *entry
 	hashes    *nameSet // nil before the first event
@@ -15,6 +21,12 @@ type nameIndex struct {
 	absent    *value   // shared result for all nonexistent names; nil if there is no index
 	refused   bool     // the server rejected the ACL token; resubscribe once the token works
 	refusedAt time.Time
+
+	published atomic.Pointer[absence] // nil without a name index
+	version   atomic.Uint64           // incremented by each publish
+
+	clock      boottime.Clock
+	staleAfter time.Duration
 }
 
 // absence exposes the name index to lock-free readers. It is immutable except for the contents
@@ -33,7 +45,7 @@ const maxNames = 1 << 20
 // lacks reports whether a name is known not to exist. This requires an index that is fresh and
 // no older than the name's entry e, if any.
 func (x *nameIndex) lacks(hash uint64, e *entry) bool {
-	return x.lacked(hash, e) && !x.entry.mirror.stateAt(x.absent, time.Now()).Stale
+	return x.lacked(hash, e) && !x.absent.state(x.clock.At(time.Now()), x.staleAfter).Stale
 }
 
 // lacked is like lacks, but accepts a stale index.
@@ -56,13 +68,12 @@ func (x *nameIndex) everyName() []uint64 {
 	return x.all
 }
 
-// publishAbsence publishes the name index for Lacks. mu is held.
-func (m *Mirror) publishAbsence() {
-	defer m.cache.names.Add(1)
-	x := &m.index
+// publish shows the name index to Mirror.Lacks.
+func (x *nameIndex) publish() {
+	defer x.version.Add(1)
 	if x.absent == nil || x.hashes == nil {
-		m.cache.absence.Store(nil)
+		x.published.Store(nil)
 		return
 	}
-	m.cache.absence.Store(&absence{x.hashes, x.absent, x.dropped, x.hashes.has(anyParent)})
+	x.published.Store(&absence{x.hashes, x.absent, x.dropped, x.hashes.has(anyParent)})
 }

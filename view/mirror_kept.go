@@ -4,6 +4,7 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -13,13 +14,29 @@ import (
 	"consul.internal/model/dnszone"
 )
 
-// This file keeps what is newer than the snapshot of a restored cluster, and will return there by itself. Agents register their
-// instances again, and a secondary datacenter replicates the DNS zones.
+// keptNames goes on answering the names that a replaced cluster had and the new cluster lacks. That includes what is newer than a
+// restored snapshot, and will return by itself: agents register their instances again, and a secondary datacenter replicates the
+// DNS zones. The restoreWindow decides for how long.
+//
+// A kept entry has the former cluster's content in its value, which lookups get as stale, and the new cluster's content in
+// entry.actual. No event ends that state, so restoreWindow.kept must stay set, and the sweep must go on, while any value is kept.
+//
+// The receiver decides which entries to keep, and the mirror's sweeper calls askForReplication and sweep. The caller of each method
+// except askForReplication holds mu.
+type keptNames struct {
+	mu           *sync.Mutex // the mirror's
+	datacenter   string
+	zonesPending func(context.Context) bool // MirrorDeps.ZonesPending
+	log          *zap.Logger
+
+	restore  *restoreWindow
+	entries  *entryTable
+	upstream *upstream
+}
 
 // awaitsTag reports whether a restored cluster has no instance with some tag of old, so that the tag's name would be NXDOMAIN.
-// The caller holds m.mu.
-func (m *Mirror) awaitsTag(old, actual *value) bool {
-	if m.restore.restored.IsZero() || old.service == nil || actual.service == nil {
+func (k *keptNames) awaitsTag(old, actual *value) bool {
+	if k.restore.restored.IsZero() || old.service == nil || actual.service == nil {
 		return false
 	}
 	present := map[string]bool{}
@@ -34,9 +51,8 @@ func (m *Mirror) awaitsTag(old, actual *value) bool {
 }
 
 // awaitsReplication reports whether e is a former cluster's DNS zone or list of zones, and the restored cluster has less than that.
-// The caller holds m.mu.
-func (m *Mirror) awaitsReplication(e *entry, actual *value) bool {
-	w := &m.restore
+func (k *keptNames) awaitsReplication(e *entry, actual *value) bool {
+	w := k.restore
 	if actual == nil || !e.subject.Kind.isZone() || !w.inherited(e) || time.Since(w.restored) >= restoreWait {
 		return false
 	}
@@ -55,20 +71,20 @@ const replicationPause = 3 * time.Second
 
 // askForReplication ends the wait for DNS zones when the leader has replicated them. The zones themselves cannot show that, because
 // the primary may have deleted some of them meanwhile.
-func (m *Mirror) askForReplication() {
-	m.mu.Lock()
-	w := &m.restore
+func (k *keptNames) askForReplication(ctx context.Context) {
+	k.mu.Lock()
+	w := k.restore
 	restored := w.restored
 	due := w.kept && !restored.IsZero() && !w.isOpen() && time.Since(w.asked) >= replicationPause
-	m.mu.Unlock()
+	k.mu.Unlock()
 	if !due {
 		return
 	}
-	ctx, cancel := context.WithTimeout(m.life, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	pending := m.deps.ZonesPending != nil && m.deps.ZonesPending(ctx)
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	pending := k.zonesPending != nil && k.zonesPending(ctx)
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	if w.asked = time.Now(); !pending && w.restored.Equal(restored) {
 		w.restored = time.Time{}
 	}
@@ -76,13 +92,13 @@ func (m *Mirror) askForReplication() {
 
 var errKept = fault.Newf(fault.Unavailable, "the remote datacenter is a new cluster that lacks names of the former one; subscribe again")
 
-// keep answers the lookups waiting on e with e's stale value from a former cluster. The caller holds m.mu.
-func (m *Mirror) keep(e *entry) {
-	if !m.restore.kept {
-		m.restore.kept = true
-		m.sweepSoon()
-		m.deps.Logger.Warn(m.restore.warning(m.cfg.Datacenter),
-			zap.String("datacenter", m.cfg.Datacenter), zap.Stringer("example", e.subject))
+// keep answers the lookups waiting on e with e's stale value from a former cluster.
+func (k *keptNames) keep(e *entry) {
+	if !k.restore.kept {
+		k.restore.kept = true
+		k.entries.sweepSoon()
+		k.log.Warn(k.restore.warning(k.datacenter),
+			zap.String("datacenter", k.datacenter), zap.Stringer("example", e.subject))
 	}
 	same := *e.value.Load() // copy, because waiters detect an answer by a change of pointer
 	same.kept = true
@@ -98,26 +114,26 @@ func (m *Mirror) keep(e *entry) {
 	}
 }
 
-// sweepKept finds out whether any entry is still kept from a former cluster. The names may have been registered again, or their
-// cluster may have returned. Once the window has closed, sweepKept resubscribes to the remaining entries. The caller holds m.mu.
-func (m *Mirror) sweepKept(now time.Time) {
-	if !m.restore.kept {
+// sweep finds out whether any entry is still kept from a former cluster. The names may have been registered again, or their
+// cluster may have returned. Once the window has closed, sweep resubscribes to the remaining entries.
+func (k *keptNames) sweep(now time.Time) {
+	if !k.restore.kept {
 		return
 	}
-	m.restore.kept = false
-	for _, e := range m.entries {
+	k.restore.kept = false
+	for _, e := range k.entries.bySubject {
 		switch {
-		case !m.restore.inherited(e):
-		case now.Before(m.restore.until):
+		case !k.restore.inherited(e):
+		case now.Before(k.restore.until):
 			if e.value.Load().kept {
-				m.restore.kept = true
+				k.restore.kept = true
 				return
 			}
-		case m.awaitsReplication(e, e.actual):
-			m.restore.kept = true
+		case k.awaitsReplication(e, e.actual):
+			k.restore.kept = true
 		case e.subscribed.Load():
-			m.restore.kept = true // keep sweeping until the server answers
-			m.upstream.resubscribe(e)
+			k.restore.kept = true // keep sweeping until the server answers
+			k.upstream.resubscribe(e)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func (m *Mirror) Service(ctx context.Context, datacenter, name string) (*Service
 	}
 	name = catalog.Fold(name)
 	now := time.Now()
-	v := m.lookup.services.load(name).answer(now)
+	v := m.entries.lookup.services.load(name).answer(now)
 	if v == nil {
 		var err error
 		if v, err = m.query(ctx, Subject{KindService, name}); err != nil {
@@ -38,7 +38,7 @@ func (m *Mirror) Node(ctx context.Context, datacenter, name string) (*Node, Stat
 	}
 	name = catalog.Fold(name)
 	now := time.Now()
-	v := m.lookup.nodes.load(name).answer(now)
+	v := m.entries.lookup.nodes.load(name).answer(now)
 	if v == nil {
 		var err error
 		if v, err = m.query(ctx, Subject{KindNode, name}); err != nil {
@@ -56,7 +56,7 @@ func (m *Mirror) Address(ctx context.Context, datacenter string, a netip.Addr) (
 	}
 	a = a.Unmap().WithZone("")
 	now := time.Now()
-	v := m.lookup.addrs.load(a).answer(now)
+	v := m.entries.lookup.addrs.load(a).answer(now)
 	if v == nil {
 		var err error
 		if v, err = m.query(ctx, AddressSubject(a)); err != nil {
@@ -72,7 +72,7 @@ func (m *Mirror) find(ctx context.Context, datacenter string, s Subject) (conten
 	if err := m.own(datacenter); err != nil {
 		return content{}, State{}, err
 	}
-	v := m.lookup.others.load(s).answer(time.Now())
+	v := m.entries.lookup.others.load(s).answer(time.Now())
 	if v == nil {
 		var err error
 		if v, err = m.query(ctx, s); err != nil {
@@ -105,7 +105,7 @@ func (m *Mirror) freshnessAt(now time.Time) State {
 		h := value{session: session}
 		return h.state(now, m.cfg.StaleAfter)
 	}
-	last := m.last.Load()
+	last := m.upstream.last.Load()
 	if last == nil {
 		return State{Stale: true}
 	}
@@ -136,12 +136,12 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if ctx.Err() != nil && !IsNoWait(ctx) { // the caller will not wait, so use any cached value
-		if e := m.entries[s]; e != nil && e.value.Load() != nil {
+		if e := m.entries.bySubject[s]; e != nil && e.value.Load() != nil {
 			e.touch(time.Now())
-			m.subscribe(e) // for the next lookup
-			m.recall(e)
+			m.entries.subscribe(e) // for the next lookup
+			m.entries.recall(e)
 			if e.value.Load().absent() {
-				defer m.settle(e)
+				defer m.entries.settle(e)
 			}
 			return e.value.Load(), nil
 		}
@@ -149,12 +149,12 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	if m.full.former.Load() && m.full.lastKnown(s, &m.index) != nil {
 		return m.fetch(ctx, s) // ignore the new cluster's name index, because a restore may still come
 	}
-	if !m.upstream.connected() && m.entries[s] == nil {
-		if absent := m.knownAbsent(s); absent != nil {
+	if !m.upstream.connected() && m.entries.bySubject[s] == nil {
+		if absent := m.entries.knownAbsent(s); absent != nil {
 			return absent, nil
 		}
 	}
-	if e := m.entries[s]; !s.Kind.isZone() && m.index.lacks(hash, e) && !m.restore.mustKeep(e) && m.dropAbsent(e) {
+	if e := m.entries.bySubject[s]; !s.Kind.isZone() && m.index.lacks(hash, e) && !m.restore.mustKeep(e) && m.entries.dropAbsent(e) {
 		m.full.outdate(s, m.index.absent)
 		now := time.Now()
 		if !m.upstream.connected() || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {
@@ -174,21 +174,21 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 // fetch subscribes to a name and waits up to MirrorConfig.Wait for an answer. mu is
 // held.
 func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
-	e, err := m.want(s)
+	e, err := m.entries.want(s)
 	if err != nil {
 		return nil, err
 	}
 	old := e.value.Load()
 	if old != nil && !m.upstream.connected() {
 		if old.absent() {
-			m.settle(e)
+			m.entries.settle(e)
 		}
 		return old, nil // without a session there is nothing to wait for
 	}
 	began := time.Now()
 	answered := func(v *value) bool { return v != old || m.upstream.current(v) }
 	if IsNoWait(ctx) && (old == nil || !answered(old)) && began.Before(m.waitUntil(e, began)) {
-		m.settle(e)
+		m.entries.settle(e)
 		return nil, ErrWouldWait
 	}
 	v, err := m.await(ctx, e, began, answered)
@@ -196,7 +196,7 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 		return v, err
 	}
 	// The entry was evicted before its answer came.
-	if e, err = m.want(s); err == nil {
+	if e, err = m.entries.want(s); err == nil {
 		v, err = m.await(ctx, e, began, answered)
 	}
 	if errors.Is(err, ErrNotReady) {
@@ -220,14 +220,14 @@ func (m *Mirror) WaitService(ctx context.Context, name string, min uint64) (*Ser
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	e, err := m.want(s)
+	e, err := m.entries.want(s)
 	if err != nil {
 		return nil, State{}, err
 	}
 	e.pins++
 	defer func() {
 		e.pins--
-		m.settle(e)
+		m.entries.settle(e)
 	}()
 	old := e.value.Load()
 	v := old
@@ -254,7 +254,7 @@ func (m *Mirror) Pin(name string) (unpin func(), err error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	e, err := m.want(s)
+	e, err := m.entries.want(s)
 	if err != nil {
 		return nil, err
 	}
@@ -263,7 +263,7 @@ func (m *Mirror) Pin(name string) (unpin func(), err error) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		e.pins--
-		m.settle(e)
+		m.entries.settle(e)
 	}), nil
 }
 
@@ -274,11 +274,11 @@ func (m *Mirror) await(ctx context.Context, e *entry, began time.Time, done func
 	e.waiters++
 	defer func() {
 		e.waiters--
-		m.settle(e)
+		m.entries.settle(e)
 	}()
 	for over := false; ; {
 		if over {
-			m.recall(e)
+			m.entries.recall(e)
 		}
 		v := e.value.Load()
 		switch {
@@ -287,7 +287,7 @@ func (m *Mirror) await(ctx context.Context, e *entry, began time.Time, done func
 		case v != nil && (over || done(v) || !e.subscribed.Load()):
 			return v, nil
 		case over || e.removed:
-			m.stats.Timeouts++
+			m.timeouts++
 			return nil, m.errLate(e.subject)
 		}
 		var late <-chan time.Time
@@ -315,12 +315,12 @@ func (m *Mirror) await(ctx context.Context, e *entry, began time.Time, done func
 // errLate returns the error for a name that no server has delivered in time. The caller holds m.mu.
 func (m *Mirror) errLate(s Subject) error {
 	switch {
-	case m.unserved != nil:
-		return m.unserved
+	case m.upstream.unserved != nil:
+		return m.upstream.unserved
 	case m.judge.Lost:
-		return m.errUnknown(s, "that datacenter is lost")
+		return m.entries.errUnknown(s, "that datacenter is lost")
 	case !m.upstream.connected():
-		return m.errUnknown(s, "no server can be reached that serves it")
+		return m.entries.errUnknown(s, "no server can be reached that serves it")
 	}
-	return m.errUnknown(s, "no server has answered in time")
+	return m.entries.errUnknown(s, "no server has answered in time")
 }

@@ -3,82 +3,116 @@ package view
 import (
 	"cmp"
 	"errors"
+	"sync"
 	"time"
+
+	"consul.internal/internal/logx"
 )
 
-// This file implements sessionHandler for Mirror. The handle method is in mirror_events.go.
+// receiver applies a session to the parts of a mirror: it builds the Asks, checks each event, and passes it to the part that it
+// concerns. Its methods are in the mirror_receiver* files.
+//
+// Invariants:
+//   - An event counts only if it carries the Seq of its subject's latest Ask.
+//   - Within one cluster and epoch, a name never returns to an older position. Such an event ends the session.
+//   - One event changes all parts under one hold of mu, so a reader with the lock sees none or all of it. Only patch releases mu,
+//     before the zone's value changes.
+//
+// Only the connector calls a receiver, through sessionHandler. Those methods lock mu, and all other methods need it.
+type receiver struct {
+	mu     *sync.Mutex // the mirror's
+	cfg    *MirrorConfig
+	deps   *MirrorDeps
+	doubts func(*serverSession) bool // connector.doubts
+
+	upstream   *upstream
+	entries    *entryTable
+	index      *nameIndex
+	zones      *zoneFollower
+	full       *fullCopy
+	restore    *restoreWindow
+	kept       *keptNames
+	downstream *downstream
+	reach      *reach
+	judge      *judge
+	distance   *distance
+	confirm    *confirmer
+
+	sessions, events, dropped uint64 // for MirrorStats
+	unservedLog               logx.Throttle
+}
 
 // attach makes the session with peer the active one. It resubscribes to the name index first, then to names with
 // waiting lookups, then to the remaining names.
-func (m *Mirror) attach(peer Peer) *serverSession {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.stats.Sessions++
-	session := m.upstream.activate(peer)
-	m.relayNewSession()
-	if e := m.zones.Load(); e != nil && e.value.Load() == nil {
-		m.upstream.resubscribe(e)
+func (r *receiver) attach(peer Peer) *serverSession {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sessions++
+	session := r.upstream.activate(peer)
+	r.downstream.newSession()
+	if e := r.zones.list.Load(); e != nil && e.value.Load() == nil {
+		r.upstream.resubscribe(e)
 	}
-	m.upstream.resubscribe(m.index.entry)
-	for e := range m.pending {
-		m.upstream.resubscribe(e)
+	r.upstream.resubscribe(r.index.entry)
+	for e := range r.entries.pending {
+		r.upstream.resubscribe(e)
 	}
-	for _, e := range m.entries {
+	for _, e := range r.entries.bySubject {
 		if e.waiters > 0 && e.value.Load() != nil {
-			m.upstream.resubscribe(e)
+			r.upstream.resubscribe(e)
 		}
 	}
-	for _, e := range m.entries {
+	for _, e := range r.entries.bySubject {
 		if e.waiters == 0 && e.value.Load() != nil {
-			m.upstream.resubscribe(e)
+			r.upstream.resubscribe(e)
 		}
 	}
-	m.reach.restart()
+	r.reach.restart()
 	return session
 }
 
 // detach cleans up after a session has ended, whether it was active or held open only for RPC calls.
-func (m *Mirror) detach() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.upstream.held == nil {
-		m.deactivate()
+func (r *receiver) detach() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.upstream.held == nil {
+		r.deactivate()
 	}
-	m.upstream.held = nil
-	m.relayPathLost()
+	r.upstream.held = nil
+	r.downstream.pathLost()
 }
 
-// deactivate leaves the mirror without an active session. The caller holds m.mu.
-func (m *Mirror) deactivate() {
-	ended := m.upstream.deactivate()
-	m.full.detach()
-	m.recallAll(ended)
-	m.relaySessionLost()
+// deactivate leaves the mirror without an active session.
+func (r *receiver) deactivate() {
+	ended := r.upstream.deactivate()
+	r.full.detach()
+	r.entries.recallAll(ended)
+	r.downstream.sessionLost()
 }
 
-func (m *Mirror) nextAsk() (Ask, bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.upstream.held != nil {
-		return m.upstream.nextHeldAsk()
+func (r *receiver) nextAsk() (Ask, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.upstream.held != nil {
+		return r.upstream.nextHeldAsk()
 	}
-	e, stop := m.upstream.dequeue()
+	e, stop := r.upstream.dequeue()
 	if e == nil {
-		return m.full.nextAsk()
+		return r.full.nextAsk()
 	}
 	if stop {
 		return Ask{Subject: e.subject, Stop: true}, true
 	}
-	if m.measures(e) {
+	if r.measures(e) {
 		e.asked = time.Now()
 	}
-	a := Ask{Subject: e.subject, Secret: m.upstream.secret, Seq: e.seq, Hurry: e.noWait}
+	a := Ask{Subject: e.subject, Secret: r.upstream.secret, Seq: e.seq, Hurry: e.noWait}
 	switch e {
-	case m.reach.entry:
-		a.From, a.Whole = m.reach.from(m.upstream.session.Load()), true
+	case r.reach.entry:
+		a.From, a.Whole = r.reach.from(r.upstream.session.Load()), true
 		return a, true
-	case m.index.entry:
-		a.From, a.Sum = m.index.absent.resume(), m.index.hashes.sum()
+	case r.index.entry:
+		a.From, a.Sum = r.index.absent.resume(), r.index.hashes.sum()
 	default:
 		if v := e.value.Load(); v != nil {
 			a.From, a.Sum = v.resume(), cmp.Or(v.service.sum(), zoneOf(v.document).Sum())
@@ -86,7 +120,7 @@ func (m *Mirror) nextAsk() (Ask, bool) {
 		}
 	}
 	if a.From == (Position{}) {
-		a.From, a.Whole = m.upstream.floor, true
+		a.From, a.Whole = r.upstream.floor, true
 	}
 	return a, true
 }
@@ -94,34 +128,34 @@ func (m *Mirror) nextAsk() (Ask, bool) {
 // measures reports whether the subscription request (Ask) for the entry e can measure the round trip to the server. Requests for
 // cached names are unsuitable, because they are sent in bulk. Requests to a relay are also unsuitable, because the relay may have
 // to ask its upstream server.
-func (m *Mirror) measures(e *entry) bool {
-	if m.cfg.Relayed {
+func (r *receiver) measures(e *entry) bool {
+	if r.cfg.Relayed {
 		return false
 	}
-	return e == m.index.entry || (e != m.reach.entry && e.value.Load() == nil)
+	return e == r.index.entry || (e != r.reach.entry && e.value.Load() == nil)
 }
 
 // sessionEnded records why a session has ended or could not be opened.
-func (m *Mirror) sessionEnded(err error) {
-	if errors.Is(err, ErrRemoved) && m.deps.Removed != nil {
-		m.deps.Removed(m.cfg.Datacenter)
+func (r *receiver) sessionEnded(err error) {
+	if errors.Is(err, ErrRemoved) && r.deps.Removed != nil {
+		r.deps.Removed(r.cfg.Datacenter)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.judge.noteEnd(err)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.judge.noteEnd(err)
 }
 
 // probeAsk returns the Ask that connector.search sends to test whether another server is current.
-func (m *Mirror) probeAsk() Ask {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return Ask{Subject: probeSubject(), From: m.upstream.floor, Whole: true, Secret: m.upstream.secret, Seq: 1}
+func (r *receiver) probeAsk() Ask {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return Ask{Subject: probeSubject(), From: r.upstream.floor, Whole: true, Secret: r.upstream.secret, Seq: 1}
 }
 
 // heartbeatOverdue forwards the latest heartbeat to the relay's subscribers before the connector switches servers. This keeps their
 // names from turning stale prematurely during the switch.
-func (m *Mirror) heartbeatOverdue() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.relayHeartbeat(true)
+func (r *receiver) heartbeatOverdue() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.downstream.heartbeat(true)
 }

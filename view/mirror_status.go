@@ -35,16 +35,16 @@ const unsharedFor = 15 * time.Second
 func (m *Mirror) Status() MirrorStatus {
 	fresh := m.freshness()
 	m.mu.Lock()
-	refused, behind, kept := m.unserved, m.upstream.awaited.Index, m.restore.kept
-	if time.Since(m.unservedAt) >= unsharedFor {
+	refused, behind, kept := m.upstream.unserved, m.upstream.awaited.Index, m.restore.kept
+	if time.Since(m.upstream.unservedAt) >= unsharedFor {
 		refused = nil
 	}
 	if m.upstream.isNarrow() {
 		refused = ErrNarrowToken
 	}
 	session, held := m.upstream.path(), m.upstream.held != nil
-	invalid, unshared := m.index.refused, time.Since(m.unshared) < unsharedFor
-	if last := m.last.Load(); last != nil && m.upstream.behind() { // the session's heartbeats confirm none of the names
+	invalid, unshared := m.index.refused, time.Since(m.downstream.unshared) < unsharedFor
+	if last := m.upstream.last.Load(); last != nil && m.upstream.behind() { // the session's heartbeats confirm none of the names
 		fresh = m.stateAt(last, time.Now())
 	}
 	// A server that cannot check the token sends heartbeats, but sends no names.

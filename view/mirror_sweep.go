@@ -8,25 +8,25 @@ func (m *Mirror) sweep() {
 	idle := time.NewTicker(max(m.cfg.Idle/8, time.Second)) // precise enough for the Idle timeout
 	defer idle.Stop()
 	var soon <-chan time.Time
-	for wanted := m.sweepWanted; ; {
+	for wanted := m.entries.sweepWanted; ; {
 		select {
 		case <-m.life.Done():
 			return
 		case <-wanted:
 			wanted, soon = nil, time.After(time.Second) // all limits are a second or longer
 		case now := <-soon:
-			wanted = m.sweepWanted
-			m.askForReplication()
+			wanted = m.entries.sweepWanted
+			m.kept.askForReplication(m.life)
 			m.mu.Lock()
-			m.sweepPending(now)
-			m.sweepKept(now)
-			if len(m.pending) > 0 || m.restore.kept {
-				m.sweepSoon()
+			m.entries.sweepPending(now)
+			m.kept.sweep(now)
+			if len(m.entries.pending) > 0 || m.restore.kept {
+				m.entries.sweepSoon()
 			}
 			m.mu.Unlock()
 		case now := <-idle.C:
 			m.mu.Lock()
-			m.sweepIdle(now)
+			m.entries.sweepIdle(now)
 			m.mu.Unlock()
 		}
 	}

@@ -83,16 +83,16 @@ func (m *Mirror) SetToken(t Token) bool {
 	if t.Secret == m.upstream.secret {
 		return false
 	}
-	m.upstream.secret, m.unshared, m.index.refused = t.Secret, time.Time{}, false
+	m.upstream.secret, m.downstream.unshared, m.index.refused = t.Secret, time.Time{}, false
 	m.upstream.resubscribe(m.index.entry)
-	for _, e := range m.entries {
+	for _, e := range m.entries.bySubject {
 		m.upstream.resubscribe(e)
 	}
 	if m.full.budget != nil {
 		m.full.stop(FullWaiting)
 		m.full.plan(0)
 	}
-	m.subscribeZones()
+	m.zones.subscribe()
 	return false
 }
 
@@ -105,17 +105,17 @@ func (m *Mirror) SetSecret(secret string) bool {
 	if secret == m.upstream.secret {
 		return false
 	}
-	m.upstream.secret, m.unshared, m.index.refused = secret, time.Time{}, false
-	for _, e := range m.entries {
-		m.keepLastZone(e)
-		m.remove(e, nil)
+	m.upstream.secret, m.downstream.unshared, m.index.refused = secret, time.Time{}, false
+	for _, e := range m.entries.bySubject {
+		m.zones.keepLast(e)
+		m.entries.remove(e, nil)
 	}
 	m.index.hashes, m.index.absent = nil, nil
-	m.last.Store(nil)
+	m.upstream.last.Store(nil)
 	m.full.forget()
 	m.full.plan(0)
 	m.upstream.resubscribe(m.index.entry)
-	m.subscribeZones()
-	m.publishAbsence()
+	m.zones.subscribe()
+	m.index.publish()
 	return true
 }

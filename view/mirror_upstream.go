@@ -35,7 +35,7 @@ type heartbeat struct {
 }
 
 // upstream is a mirror's connection state: the session, the queued Asks, and the positions seen so far. The comment on Mirror lists
-// the possible states. The mirror's mu guards all fields, but session may be read without the lock.
+// the possible states. The mirror's mu guards all fields, but session and last may be read without the lock.
 type upstream struct {
 	session atomic.Pointer[serverSession] // the active session, or nil
 	held    *heldSession                  // set only while session is nil
@@ -51,6 +51,10 @@ type upstream struct {
 	awaited Position
 	// confirmed is the time of the last heartbeat for which confirms was true.
 	confirmed time.Time
+
+	last       atomic.Pointer[value] // latest confirmation from a server, or nil if there is none yet
+	unserved   error                 // why the last relay refused to serve this mirror's token; nil once a server answers
+	unservedAt time.Time
 }
 
 func newUpstream(secret string) upstream {

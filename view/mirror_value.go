@@ -26,7 +26,7 @@ type value struct {
 	learned  time.Time      // Record.Learned, if the value is from disk
 	session  *serverSession // session that keeps the value current, or nil
 	earlier  *heartbeat     // the session's last heartbeat before this value arrived, or nil
-	kept     bool           // another cluster has answered that it lacks this content; see Mirror.keep
+	kept     bool           // another cluster has answered that it lacks this content; see keptNames.keep
 }
 
 // newValue returns an empty value at position t. session is the session that delivered the value, or nil.

@@ -47,7 +47,7 @@ func (m *Mirror) ServiceNames() (Names, error) {
 			names.Services = append(names.Services, n.service.Name)
 		}
 	}
-	for s, e := range m.entries {
+	for s, e := range m.entries.bySubject {
 		if v := e.value.Load(); s.Kind == KindService && v != nil && v.service != nil && m.full.names[s] == nil {
 			names.Services = append(names.Services, v.service.Name)
 		}

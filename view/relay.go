@@ -44,11 +44,11 @@ func (r *Relay) Subscribe(ctx context.Context, limit *Detour, wake func()) (Subs
 		return nil, errNotDirect
 	case s.server && !session.detour.within(*limit):
 		return nil, ErrRelayed
-	case len(m.relaySessions) >= r.cfg.Sessions:
+	case len(m.downstream.sessions) >= r.cfg.Sessions:
 		return nil, fault.Newf(fault.RateLimited,
-			"this server sends catalog updates to %d subscribers, which is its limit; use another server", len(m.relaySessions))
+			"this server sends catalog updates to %d subscribers, which is its limit; use another server", len(m.downstream.sessions))
 	}
-	m.relaySessions[s] = struct{}{}
+	m.downstream.sessions[s] = struct{}{}
 	return s, nil
 }
 

@@ -20,7 +20,7 @@ type relaySession struct {
 
 	subscriptions map[Subject]*relaySubscription
 	unconfirmed   int      // number of subscriptions that are unconfirmed
-	deferred      bool     // some subscription may have been dequeued without an answer; relayHeartbeat requeues it
+	deferred      bool     // some subscription may have been dequeued without an answer; downstream.heartbeat requeues it
 	failed        error    // if non-nil, why the session must end
 	newest        Position // highest position of the changes sent so far
 	beaten        Position // position of the last heartbeat sent
@@ -33,9 +33,9 @@ func (s *relaySession) Send(a Ask) error {
 	defer m.mu.Unlock()
 	var refusal *Event
 	if !a.Stop && !a.More {
-		refusal = m.refusal(s.ctx, a.Secret)
+		refusal = m.downstream.refusal(s.ctx, a.Secret)
 	}
-	if _, open := m.relaySessions[s]; !open {
+	if _, open := m.downstream.sessions[s]; !open {
 		return s.cause()
 	}
 	if !a.Subject.Valid() {
@@ -66,13 +66,13 @@ func (s *relaySession) Send(a Ask) error {
 		return s.startFull(sub, a)
 	}
 	if a.Subject.Kind == KindIndex {
-		if m.indexEnded() { // without a reply, the subscriber would consider the datacenter lost
-			return s.end(m.indexEnd(sub))
+		if m.downstream.indexEnded() { // without a reply, the subscriber would consider the datacenter lost
+			return s.end(m.downstream.indexEnd(sub))
 		}
 	} else {
-		e, err := m.want(a.Subject)
+		e, err := m.entries.want(a.Subject)
 		if err == nil && !e.reserved {
-			m.settle(e)
+			m.entries.settle(e)
 			err = fault.Newf(fault.RateLimited,
 				"this server has no subscriptions left for services and nodes of other datacenters; use another server")
 		}
@@ -105,7 +105,7 @@ func (s *relaySession) drop(sub *relaySubscription) {
 	if e := sub.entry; e != nil {
 		delete(e.relayed, sub)
 		e.pins--
-		s.m.settle(e)
+		s.m.entries.settle(e)
 	}
 }
 
@@ -113,7 +113,7 @@ func (s *relaySession) Next(beat bool) (e Event, ok bool, again time.Time, err e
 	m := s.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, open := m.relaySessions[s]; !open || s.failed != nil {
+	if _, open := m.downstream.sessions[s]; !open || s.failed != nil {
 		return Event{}, false, time.Time{}, s.cause()
 	}
 	now := m.deps.Clock.Now()
@@ -276,7 +276,7 @@ func (s *relaySession) Close() error {
 		for _, sub := range s.subscriptions {
 			s.drop(sub)
 		}
-		delete(m.relaySessions, s)
+		delete(m.downstream.sessions, s)
 		s.wake()
 	})
 	return nil

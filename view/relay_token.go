@@ -44,15 +44,15 @@ func (r *Relay) Reauthorize(ctx context.Context) {
 	m := r.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.rightsVersion++
+	m.downstream.rightsVersion++
 	bySecret := map[string][]*relaySubscription{}
-	for s := range m.relaySessions {
+	for s := range m.downstream.sessions {
 		for _, sub := range s.subscriptions {
 			bySecret[sub.secret] = append(bySecret[sub.secret], sub)
 		}
 	}
 	for secret, all := range bySecret {
-		why := m.refusal(ctx, secret)
+		why := m.downstream.refusal(ctx, secret)
 		if why == nil {
 			continue
 		}
