@@ -16,7 +16,7 @@ import (
 // in any of them:
 //
 //   - Disconnected: there is no session. A lookup gets the last known answer, from the name's entry or from the full copy.
-//   - Connected: a session is active, and the mirror resubscribes to all names. Heartbeats confirm only the values received in this
+//   - Connected: a session is active, and the mirror renews its subscriptions. Heartbeats confirm only the values received in this
 //     session, so older values keep aging.
 //   - Serving: connected, and the server has answered an Ask. Only in this state do heartbeats prove to the judge and to a Relay's
 //     subscribers that the datacenter is current. The full copy also waits for this state before it subscribes.
@@ -33,9 +33,9 @@ import (
 //
 // The full copy has its own FullState.
 //
-// Mirror itself has the life cycle and the lookups. The rest is in parts, each of which lists the other parts that it uses. Events
-// flow from the connector through the receiver into the entries, and on to lookups and to downstream. All parts share mu, because one
-// event changes several parts together.
+// Mirror itself has the life cycle, the lookups, the status and the change of the token. The rest is in parts, each of which lists the
+// other parts that it uses. Events flow from the connector through the receiver into the entries, and on to lookups and to downstream.
+// The parts below mu share that lock, because one event changes several of them together.
 type Mirror struct {
 	cfg  MirrorConfig // immutable; upstream.secret holds the current token
 	deps MirrorDeps

@@ -10,8 +10,9 @@ import (
 // downstream holds the sessions of a mirror's Relay. It checks their tokens, and tells them what happens to the mirror's own
 // session and name index. The entries and the full copy notify their own subscribers.
 //
-// A subscriber must never take old data for current. After a reconnect its answered subscriptions are therefore unconfirmed, and its
-// heartbeats carry no position until the new server has confirmed them all. Another server's session ends with the mirror's session.
+// A subscriber must never take old data for current. After a reconnect its answered subscriptions, except that of the full copy, are
+// therefore unconfirmed. Its heartbeats carry no position until the new server has confirmed them all. Another server's session ends
+// with the mirror's session.
 //
 // The receiver reports the events. Relay and relaySession add and remove sessions, and ask about tokens and the name index. The
 // caller of each method holds mu.

@@ -15,14 +15,14 @@ import (
 // the Budget, the disk and the caches in step with their values. It never waits, and does not judge whether an event is current.
 //
 // Invariants:
-//   - An entry is in bySubject from add until remove. A removed entry is never used again; want creates a new one.
+//   - An entry is in bySubject from add until remove. Its holders may still read it afterwards, but want creates a new one.
 //   - pending holds only entries without a value, and lookup only entries with a value. Both are subsets of bySubject.
 //   - A charged entry counts against the Budget's memory, and is saved. A reserved entry holds one of the Budget's subscriptions.
 //   - The listeners hear of each change of content before mu is released.
 //
 // Lookups, relay sessions and the zoneFollower get entries from want. They hold an entry by its waiters or pins, and settle tidies up
-// an entry that nobody holds. The receiver supplies the values. The caller of each method holds mu; lookup and mentioned may be read
-// without it.
+// an entry that nobody holds. An eviction or a refusal removes a held entry too. Values come from the receiver, the disk or the full
+// copy; keptNames and the zoneFollower amend them. The caller of each method holds mu; lookup and mentioned may be read without it.
 type entryTable struct {
 	entryDeps
 

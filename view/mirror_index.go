@@ -9,10 +9,10 @@ import (
 )
 
 // nameIndex holds a hash of every name in a datacenter, so that lookups of nonexistent names can
-// be answered locally. The receiver fills it from a subscription of KindIndex.
+// be answered locally. The receiver fills it from a subscription of KindIndex. It may be missing, and is not used for DNS zones.
 //
 // Whoever changes hashes, absent or dropped calls publish before releasing the mirror's mu. That lock guards all fields except
-// published and version, which the DNS fast path reads.
+// published, version and the contents of hashes, which the DNS fast path reads.
 type nameIndex struct {
 	entry     *entry
 	hashes    *nameSet // nil before the first event

@@ -18,8 +18,9 @@ import (
 // restored snapshot, and will return by itself: agents register their instances again, and a secondary datacenter replicates the
 // DNS zones. The restoreWindow decides for how long.
 //
-// A kept entry has the former cluster's content in its value, which lookups get as stale, and the new cluster's content in
-// entry.actual. No event ends that state, so restoreWindow.kept must stay set, and the sweep must go on, while any value is kept.
+// A kept entry has the former cluster's content in its value, which lookups get as stale. entry.actual holds the answer to its present
+// subscription, if any. No event marks the end of the window, so restoreWindow.kept stays set, and the sweep goes on, until the name
+// has returned, or the window has closed and a server has answered again for each subscribed entry.
 //
 // The receiver decides which entries to keep, and the mirror's sweeper calls askForReplication and sweep. The caller of each method
 // except askForReplication holds mu.

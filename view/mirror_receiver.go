@@ -13,8 +13,8 @@ import (
 // concerns. Its methods are in the mirror_receiver* files.
 //
 // Invariants:
-//   - An event counts only if it carries the Seq of its subject's latest Ask.
-//   - Within one cluster and epoch, a name never returns to an older position. Such an event ends the session.
+//   - An event changes content only if it carries the Seq of its subscription's latest Ask.
+//   - Within one cluster and epoch, an entry or the name index never returns to an older position. Such an event ends the session.
 //   - One event changes all parts under one hold of mu, so a reader with the lock sees none or all of it. Only patch releases mu,
 //     before the zone's value changes.
 //

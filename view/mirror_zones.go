@@ -13,8 +13,8 @@ import (
 // The list decides which names must not go to the recursors, so listed never returns to nil, even if the token is refused. The entry
 // in list and each entry in eager hold one pin for the zoneFollower.
 //
-// The Mirror calls it at the start and for a new token, and the receiver calls it for each new list. The caller of each method holds
-// the mirror's mu. Lookups read list, listed and last without it.
+// The Mirror calls it at the start and for a new token, the receiver for lists and heartbeats, and the entryTable after a refusal.
+// The caller of each method holds the mirror's mu. Lookups read list, listed and last without it.
 type zoneFollower struct {
 	enabled   bool // MirrorConfig.Zones
 	lostToken LostToken
