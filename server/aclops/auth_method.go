@@ -67,7 +67,7 @@ func (o *loginOps) prepareMethod(m *acl.AuthMethod, update bool) error {
 		return fault.Newf(fault.Invalid,
 			"Invalid Auth Method: type \"oidc\" is not part of the free product: use \"jwt\" with the ID tokens of the same provider")
 	default:
-		return fault.Newf(fault.Invalid, "Invalid Auth Method: Type should be one of: [aws-iam jwt kubernetes]")
+		return fault.Newf(fault.Invalid, "Invalid Auth Method: Type should be one of: [jwt kubernetes]")
 	}
 	switch {
 	case m.MaxTokenTTL != 0 && (m.MaxTokenTTL < shortestToken || m.MaxTokenTTL > longestToken):
@@ -98,9 +98,9 @@ func (o *loginOps) deleteMethod(ctx context.Context, in *rpc.ACLDeleteRequest) (
 func (o *loginOps) method(ctx context.Context, in *rpc.ACLGetRequest) (*rpc.ACLMethodReply, error) {
 	out := new(rpc.ACLMethodReply)
 	return out, o.readACLs(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
-		now := o.Store.State().ACLs(ws)
-		index, _ := now.Methods()
-		if out.Method = now.Method(in.Name); out.Method == nil {
+		acls := o.Store.State().ACLs(ws)
+		index, _ := acls.Methods()
+		if out.Method = acls.Method(in.Name); out.Method == nil {
 			return 0, fault.Newf(fault.NotFound, "Requested auth method does not exist: ACL not found")
 		}
 		return index, nil
@@ -132,8 +132,8 @@ func (o *loginOps) setBinding(ctx context.Context, in *rpc.ACLBindingSetRequest)
 
 // prepareBinding validates b and assigns an ID if the rule is new.
 func (o *loginOps) prepareBinding(b *acl.BindingRule, restore bool) error {
-	now := o.acls()
-	if old := now.Binding(b.ID); b.ID != "" && (old != nil || !backend.Restorable(b.ID, restore)) {
+	acls := o.acls()
+	if old := acls.Binding(b.ID); b.ID != "" && (old != nil || !backend.Restorable(b.ID, restore)) {
 		switch {
 		case old == nil:
 			return fault.Newf(fault.NotFound, "cannot find binding rule %s to update: \"consul acl binding-rule list\" shows the IDs", b.ID)
@@ -147,7 +147,7 @@ func (o *loginOps) prepareBinding(b *acl.BindingRule, restore bool) error {
 	if b.AuthMethod == "" {
 		return fault.Newf(fault.Invalid, "Invalid Binding Rule: no AuthMethod is set")
 	}
-	m := now.Method(b.AuthMethod)
+	m := acls.Method(b.AuthMethod)
 	if m == nil {
 		return fault.Newf(fault.Invalid, "cannot find auth method with name %q", b.AuthMethod)
 	}
@@ -181,9 +181,9 @@ func (o *loginOps) deleteBinding(ctx context.Context, in *rpc.ACLDeleteRequest) 
 func (o *loginOps) binding(ctx context.Context, in *rpc.ACLGetRequest) (*rpc.ACLBindingReply, error) {
 	out := new(rpc.ACLBindingReply)
 	return out, o.readACLs(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
-		now := o.Store.State().ACLs(ws)
-		index, _ := now.Bindings("")
-		if out.Rule = now.Binding(in.ID); out.Rule == nil {
+		acls := o.Store.State().ACLs(ws)
+		index, _ := acls.Bindings("")
+		if out.Rule = acls.Binding(in.ID); out.Rule == nil {
 			return 0, fault.Newf(fault.NotFound, "Requested binding rule does not exist: ACL not found")
 		}
 		return index, nil
