@@ -8,43 +8,43 @@ type dryRun struct {
 	reported atomic.Uint32 // bit set of the resources already reported
 }
 
-// DryRun returns a principal for one request that makes the same decisions as b. It also calls report for any access that a
+// DryRun returns a principal for one request that makes the same decisions as this one. It also calls report for any access that a
 // default-deny policy would refuse. For each resource type it reports only the first name, so that filtering a long list adds no
 // cost.
-func (b *Principal) DryRun(report func(Permission)) *Principal {
-	if b.strict == nil {
-		return b
+func (who *Principal) DryRun(report func(Permission)) *Principal {
+	if who.strict == nil {
+		return who
 	}
-	observed := *b
+	observed := *who
 	observed.dryRun = &dryRun{report: report}
 	return &observed
 }
 
 // Allowed is like Authorizer.Allowed, but in a dry run it also reports would-be denials.
-func (b *Principal) Allowed(r Resource, name string, want Access) bool {
-	allowed := b.Authorizer.Allowed(r, name, want)
-	if allowed && b.dryRun.observes(r) && !b.strict.Allowed(r, name, want) {
-		b.dryRun.record(Permission{Resource: r, Name: name, Access: want})
+func (who *Principal) Allowed(r Resource, name string, want Access) bool {
+	allowed := who.Authorizer.Allowed(r, name, want)
+	if allowed && who.dryRun.observes(r) && !who.strict.Allowed(r, name, want) {
+		who.dryRun.record(Permission{Resource: r, Name: name, Access: want})
 	}
 	return allowed
 }
 
 // Under is like Authorizer.Under, but in a dry run it also reports would-be denials.
-func (b *Principal) Under(r Resource, prefix string, want Access) bool {
-	allowed := b.Authorizer.Under(r, prefix, want)
-	if allowed && b.dryRun.observes(r) && !b.strict.Under(r, prefix, want) {
-		b.dryRun.record(Permission{Resource: r, Name: prefix, Access: want, Scope: AllNames})
+func (who *Principal) Under(r Resource, prefix string, want Access) bool {
+	allowed := who.Authorizer.Under(r, prefix, want)
+	if allowed && who.dryRun.observes(r) && !who.strict.Under(r, prefix, want) {
+		who.dryRun.record(Permission{Resource: r, Name: prefix, Access: want, Scope: AllNames})
 	}
 	return allowed
 }
 
 // NeedAny returns an error unless access is allowed to at least one name. In a dry run it also reports would-be denials.
-func (b *Principal) NeedAny(r Resource, want Access) error {
-	if !b.Any(r, "", want) {
-		return b.Need(r, "", want)
+func (who *Principal) NeedAny(r Resource, want Access) error {
+	if !who.Any(r, "", want) {
+		return who.Need(r, "", want)
 	}
-	if b.dryRun.observes(r) && !b.strict.Any(r, "", want) {
-		b.dryRun.record(Permission{Resource: r, Access: want, Scope: AnyName})
+	if who.dryRun.observes(r) && !who.strict.Any(r, "", want) {
+		who.dryRun.record(Permission{Resource: r, Access: want, Scope: AnyName})
 	}
 	return nil
 }

@@ -20,28 +20,28 @@ type Principal struct {
 	dryRun   *dryRun     // nil except in a principal that DryRun returned
 }
 
-// Policies returns the policies that a Resolver fetched for b, or nil if the down policy produced b.
-func (b *Principal) Policies() []*Policy {
-	if b.resolved == nil {
+// Policies returns the policies that a Resolver fetched for the principal, or nil if the down policy produced it.
+func (who *Principal) Policies() []*Policy {
+	if who.resolved == nil {
 		return nil
 	}
-	return b.resolved.Policies
+	return who.resolved.Policies
 }
 
 // Unguarded returns the principal used for all requests when ACLs are disabled.
 func Unguarded() *Principal { return &Principal{Authorizer: Everything()} }
 
 // Need returns a permission-denied error if access is not allowed. Clients match on the error text.
-func (b *Principal) Need(r Resource, name string, want Access) error {
-	if b.Allowed(r, name, want) {
+func (who *Principal) Need(r Resource, name string, want Access) error {
+	if who.Allowed(r, name, want) {
 		return nil
 	}
-	if Assumed(b.Rules) {
+	if Assumed(who.Rules) {
 		return fault.Because(fault.DownPolicy, fault.Newf(fault.Denied,
 			"Permission denied: the agent cannot check the token, because no server that knows it answers, "+
 				`and acl.down_policy does not grant '%s:%s'. Run "consul status"`, r, want))
 	}
-	return ErrMissingPermission("%s", Refusal(b.Accessor, r, name, want))
+	return ErrMissingPermission("%s", Refusal(who.Accessor, r, name, want))
 }
 
 // ErrMissingPermission returns a refusal that another token may overcome. Commands then tell the user how to get such a token.
@@ -54,7 +54,7 @@ func DeniedByDownPolicy(err error) bool {
 	return errors.Is(err, fault.Denied) && errors.Is(err, fault.DownPolicy)
 }
 
-func (b *Principal) Expired(now time.Time) bool { return b.Ends != nil && !now.Before(*b.Ends) }
+func (who *Principal) Expired(now time.Time) bool { return expired(who.Ends, now) }
 
 // ErrNoToken returns the error for an unknown secret. Clients match on its text.
 func ErrNoToken() error {

@@ -27,23 +27,23 @@ func NewRemoteRights(secret string, token *Resolution, o Options) *RemoteRights 
 	}
 }
 
-// InRemote returns the permissions of b in a remote datacenter, which must exist. It assumes that the default policy there is the
+// InRemote returns the same token's permissions in a remote datacenter, which must exist. It assumes that the default policy there is the
 // local one. A local token is unknown there, unless it belongs to a machine and may read all names.
-func (b *Principal) InRemote(datacenter string) (*Principal, error) {
-	r := b.Remote
+func (who *Principal) InRemote(datacenter string) (*Principal, error) {
+	r := who.Remote
 	switch {
-	case b.unguarded, Assumed(b.Rules):
-		return b, nil
+	case who.unguarded, Assumed(who.Rules):
+		return who, nil
 	case r == nil, !r.global && !r.machine:
 		return nil, ErrNoToken()
 	}
-	there := Principal{Authorizer: b.Authorizer, Accessor: b.Accessor, Ends: b.Ends, Rules: b.Rules}
+	there := Principal{Authorizer: who.Authorizer, Accessor: who.Accessor, Ends: who.Ends, Rules: who.Rules}
 	if r.limited {
 		rules, err := r.compile(datacenter)
 		if err != nil {
 			return nil, fault.With(fault.Denied, err)
 		}
-		there.Authorizer, there.Rules = rules.WithDefault(b.DefaultAllow()), rules.Rules
+		there.Authorizer, there.Rules = rules.WithDefault(who.DefaultAllow()), rules.Rules
 	}
 	if !r.global && !there.WithDefault(false).ReadsCatalog() {
 		return nil, ErrNoToken()
@@ -79,10 +79,10 @@ type CatalogRights struct {
 	rules                         string
 }
 
-// CatalogRights returns what b may read of the catalog.
-func (b *Principal) CatalogRights() CatalogRights {
-	c := CatalogRights{global: b.unguarded || Assumed(b.Rules), defaultAllow: b.DefaultAllow(), rules: b.Rules}
-	r := b.Remote
+// CatalogRights returns what the principal may read of the catalog.
+func (who *Principal) CatalogRights() CatalogRights {
+	c := CatalogRights{global: who.unguarded || Assumed(who.Rules), defaultAllow: who.DefaultAllow(), rules: who.Rules}
+	r := who.Remote
 	if r != nil {
 		c.global, c.machine = r.global, r.machine
 	}
@@ -91,7 +91,7 @@ func (b *Principal) CatalogRights() CatalogRights {
 		for _, p := range r.policies {
 			c.rules += fmt.Sprintf("%q%q", p.Datacenters, p.Rules)
 		}
-	case b.ReadsCatalog() && !c.machine:
+	case who.ReadsCatalog() && !c.machine:
 		return CatalogRights{Whole: true, global: c.global}
 	}
 	return c

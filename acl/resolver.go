@@ -209,11 +209,11 @@ func (r *Resolver) Resolved(ctx context.Context, secret string) (*Resolution, er
 	return b.resolved, nil
 }
 
-func current(b *Principal, now time.Time) (*Principal, error) {
-	if b.Expired(now) {
+func current(who *Principal, now time.Time) (*Principal, error) {
+	if who.Expired(now) {
 		return nil, ErrNoToken()
 	}
-	return b, nil
+	return who, nil
 }
 
 // ask starts a lookup, or joins the one in progress.

@@ -46,9 +46,10 @@ type Token struct {
 	ModifyIndex       uint64
 }
 
-func (t *Token) Expired(now time.Time) bool {
-	return t.ExpirationTime != nil && !now.Before(*t.ExpirationTime)
-}
+func (t *Token) Expired(now time.Time) bool { return expired(t.ExpirationTime, now) }
+
+// expired reports whether a token that ends at the given time, or never if that is nil, is invalid at now.
+func expired(ends *time.Time, now time.Time) bool { return ends != nil && !now.Before(*ends) }
 
 // Policy is a named set of rules.
 type Policy struct {

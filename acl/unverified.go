@@ -32,13 +32,13 @@ func (r *Resolver) Cached(secret string) *Resolution {
 	return nil
 }
 
-// Unverified reports whether b has only the default policy, because its token is not cached and no server could be reached. This
+// Unverified reports whether the principal has only the default policy, because its token is not cached and no server could be reached. This
 // happens only under the down policies that let a token keep its last known permissions.
-func (b *Principal) Unverified() bool { return b.Rules == byDefault }
+func (who *Principal) Unverified() bool { return who.Rules == byDefault }
 
-// DownDenial returns an error if the down policy "deny" has taken all rights from b.
-func (b *Principal) DownDenial() error {
-	if b.Rules != byDenial {
+// DownDenial returns an error if the down policy "deny" has taken all rights from the principal.
+func (who *Principal) DownDenial() error {
+	if who.Rules != byDenial {
 		return nil
 	}
 	return fault.Because(fault.DownPolicy, fault.Newf(fault.Denied,

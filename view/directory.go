@@ -34,6 +34,11 @@ type Address struct {
 
 // Directory is an in-memory index of all services, nodes and addresses in one datacenter. Use
 // NewDirectory to create one.
+//
+// Invariants after each Apply:
+//   - addrs lists each node and each instance under its present address, and under no former one.
+//   - services and endpoints agree with instances; names and parents agree with services and nodes.
+//   - A reset leaves nothing from before it, so update.clear must cover every table.
 type Directory struct {
 	services  table[string, Service]
 	endpoints table[string, Service]

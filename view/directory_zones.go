@@ -55,13 +55,13 @@ func (d *Directory) saveZones() {
 		z.restored.Store(nil)
 		d.listeners.notify(s.Kind, s.Name)
 	}
-	now := d.documents.load(s)
+	list := d.documents.load(s)
 	switch {
-	case now == z.list:
-	case now == nil:
+	case list == z.list:
+	case list == nil:
 		z.disk.Drop(z.datacenter, s, false)
 	default:
-		z.disk.Put(Record{Datacenter: z.datacenter, Subject: s, Changed: d.Index(), Learned: time.Now(), Changes: documentChanges(now)})
+		z.disk.Put(Record{Datacenter: z.datacenter, Subject: s, Changed: d.Index(), Learned: time.Now(), Changes: documentChanges(list)})
 	}
-	z.list = now
+	z.list = list
 }

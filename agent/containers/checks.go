@@ -38,8 +38,8 @@ func (s settings) duration(name string) (time.Duration, error) {
 
 // checks returns the checks that the settings in values define for the service at e. Network checks always connect to e; no setting
 // can change the address.
-func (r *converter) checks(values settings, e endpoint) ([]definition.Check, error) {
-	all, err := r.probes(values, e)
+func (conv *converter) checks(values settings, e endpoint) ([]definition.Check, error) {
+	all, err := conv.probes(values, e)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (r *converter) checks(values settings, e endpoint) ([]definition.Check, err
 		return nil, err
 	}
 	if ttl > 0 {
-		all = append(all, definition.Check{TTL: r.atLeast("TTL", ttl)})
+		all = append(all, definition.Check{TTL: conv.atLeast("TTL", ttl)})
 	}
 	var status catalog.Status
 	if len(all) > 0 {
@@ -58,22 +58,22 @@ func (r *converter) checks(values settings, e endpoint) ([]definition.Check, err
 		return nil, errors.New("SERVICE_CHECK_INITIAL_STATUS must be passing, warning or critical")
 	}
 	for i := range all { // Put the container ID in Notes, so that a new container's checks count as changed and run immediately.
-		all[i].Status, all[i].Notes = status, fmt.Sprintf("Defined by the container %.12s", r.container.ID)
+		all[i].Status, all[i].Notes = status, fmt.Sprintf("Defined by the container %.12s", conv.container.ID)
 	}
 	for _, name := range values.sorted() {
 		switch {
 		case !strings.HasPrefix(name, "CHECK_"), values[name] == "":
 		case name == "CHECK_SCRIPT", name == "CHECK_CMD":
-			r.notef("%s is ignored, because containers cannot define scripts: give the container a health check of its own", prefix+name)
+			conv.notef("%s is ignored, because containers cannot define scripts: give the container a health check of its own", prefix+name)
 		default:
-			r.notef("%q has no effect: docs/reference/sources.md lists the settings of each kind of check", prefix+name)
+			conv.notef("%q has no effect: docs/reference/sources.md lists the settings of each kind of check", prefix+name)
 		}
 	}
 	return all, nil
 }
 
 // probes returns the checks that connect to the service.
-func (r *converter) probes(values settings, e endpoint) (all []definition.Check, err error) {
+func (conv *converter) probes(values settings, e endpoint) (all []definition.Check, err error) {
 	addr := e.at.String()
 	for _, scheme := range []string{"HTTP", "HTTPS"} {
 		path := values.take(scheme)
@@ -109,25 +109,25 @@ func (r *converter) probes(values settings, e endpoint) (all []definition.Check,
 	case err1 != nil || err2 != nil:
 		return nil, cmp.Or(err1, err2)
 	case e.hosts:
-		r.notef("its checks are ignored, because a port in the host's network may be another program's: " +
+		conv.notef("its checks are ignored, because a port in the host's network may be another program's: " +
 			"give the container a health check of its own")
 		return nil, nil
 	case e.udp:
-		r.notef("the checks of its UDP port %s are ignored, because they use TCP: name the port, as in SERVICE_80_CHECK_TCP", e.port)
+		conv.notef("the checks of its UDP port %s are ignored, because they use TCP: name the port, as in SERVICE_80_CHECK_TCP", e.port)
 		return nil, nil
 	case timeout > maxTimeout:
-		r.notef("SERVICE_CHECK_TIMEOUT is lowered to %v", maxTimeout)
+		conv.notef("SERVICE_CHECK_TIMEOUT is lowered to %v", maxTimeout)
 	}
 	for i := range all {
-		all[i].Interval, all[i].Timeout = r.atLeast("INTERVAL", cmp.Or(interval, defaultInterval)), min(timeout, maxTimeout)
+		all[i].Interval, all[i].Timeout = conv.atLeast("INTERVAL", cmp.Or(interval, defaultInterval)), min(timeout, maxTimeout)
 		all[i].TLSSkipVerify = skipVerify
 	}
 	return all, nil
 }
 
-func (r *converter) atLeast(name string, d time.Duration) time.Duration {
+func (conv *converter) atLeast(name string, d time.Duration) time.Duration {
 	if d < checks.MinInterval {
-		r.notef("SERVICE_CHECK_%s is raised to %v", name, checks.MinInterval)
+		conv.notef("SERVICE_CHECK_%s is raised to %v", name, checks.MinInterval)
 	}
 	return max(d, checks.MinInterval)
 }

@@ -34,29 +34,29 @@ func parsePort(text string) uint16 {
 }
 
 // endpoints returns the ports of the container at which it offers services, sorted.
-func (r *converter) endpoints() ([]endpoint, error) {
-	c, err := r.container.network()
+func (conv *converter) endpoints() ([]endpoint, error) {
+	c, err := conv.container.network()
 	if err != nil {
 		return nil, err
 	}
-	label := r.values["NETWORK"]
-	network, joined := c.NetworkSettings.Networks[cmp.Or(label, r.cfg.Network)]
+	label := conv.values["NETWORK"]
+	network, joined := c.NetworkSettings.Networks[cmp.Or(label, conv.cfg.Network)]
 	switch {
 	case c.HostConfig.NetworkMode == "host":
 		if label != "" && label != "host" {
-			r.notef("SERVICE_NETWORK has no effect in the host's network: remove it")
+			conv.notef("SERVICE_NETWORK has no effect in the host's network: remove it")
 		}
-		return r.exposed(c, r.cfg.Address, true), nil
+		return conv.exposed(c, conv.cfg.Address, true), nil
 	case joined:
 		addr, err := netip.ParseAddr(cmp.Or(network.IPAddress, network.GlobalIPv6Address))
 		if err != nil {
-			return nil, fmt.Errorf("it has no address in the network %q: publish a port instead", cmp.Or(label, r.cfg.Network))
+			return nil, fmt.Errorf("it has no address in the network %q: publish a port instead", cmp.Or(label, conv.cfg.Network))
 		}
-		return r.exposed(c, addr, false), nil
+		return conv.exposed(c, addr, false), nil
 	case label != "":
 		return nil, fmt.Errorf("it is not in the network %.64q: connect it, or correct SERVICE_NETWORK", label)
 	}
-	return r.published(c), nil
+	return conv.published(c), nil
 }
 
 // suffix returns the port suffix of the endpoint's default service ID, such as ":53:udp".
@@ -87,8 +87,8 @@ func declared(c *container, values settings) settings {
 
 // exposed returns an endpoint at addr for each port that the container declares. If it declares no ports, exposed uses the ports of
 // owner, the container whose network namespace it shares.
-func (r *converter) exposed(owner *container, addr netip.Addr, hosts bool) (all []endpoint) {
-	specs := declared(r.container, r.values)
+func (conv *converter) exposed(owner *container, addr netip.Addr, hosts bool) (all []endpoint) {
+	specs := declared(conv.container, conv.values)
 	if len(specs) == 0 {
 		specs = declared(owner, nil)
 	}
@@ -102,11 +102,11 @@ func (r *converter) exposed(owner *container, addr netip.Addr, hosts bool) (all 
 }
 
 // published returns an endpoint for each port that owner publishes on the host. owner is the container that owns the network
-// namespace. If r.container only shares that namespace and declares its own ports, the result is limited to those ports.
-func (r *converter) published(owner *container) (all []endpoint) {
+// namespace. If conv.container only shares that namespace and declares its own ports, the result is limited to those ports.
+func (conv *converter) published(owner *container) (all []endpoint) {
 	ports, own := owner.NetworkSettings.Ports, map[string]bool{}
-	if owner != r.container {
-		for spec := range declared(r.container, r.values) {
+	if owner != conv.container {
+		for spec := range declared(conv.container, conv.values) {
 			port, _, _ := strings.Cut(spec, "/")
 			own[port] = true
 		}
@@ -115,13 +115,13 @@ func (r *converter) published(owner *container) (all []endpoint) {
 		e, ok := endpointOf(spec)
 		best := 0
 		for _, b := range ports[spec] {
-			if at, rank := r.reach(b); rank > best {
+			if at, rank := conv.reach(b); rank > best {
 				e.at, best = at, rank
 			}
 		}
-		e.oneFamily = r.cfg.OtherAddress.IsValid() && !slices.ContainsFunc(ports[spec], func(b binding) bool {
-			at, _ := r.reach(b)
-			return at.Port() == e.at.Port() && (b.HostIP == "" || at.Addr() == r.cfg.OtherAddress)
+		e.oneFamily = conv.cfg.OtherAddress.IsValid() && !slices.ContainsFunc(ports[spec], func(b binding) bool {
+			at, _ := conv.reach(b)
+			return at.Port() == e.at.Port() && (b.HostIP == "" || at.Addr() == conv.cfg.OtherAddress)
 		})
 		if ok && best > 0 && (len(own) == 0 || own[e.port]) {
 			all = append(all, e)
@@ -132,20 +132,20 @@ func (r *converter) published(owner *container) (all []endpoint) {
 
 // reach returns the address at which clients reach a published port, and a rank for choosing among bindings. A higher rank is
 // better, and 0 means that the binding is invalid.
-func (r *converter) reach(b binding) (at netip.AddrPort, rank int) {
+func (conv *converter) reach(b binding) (at netip.AddrPort, rank int) {
 	port := parsePort(b.HostPort)
-	addr, err := netip.ParseAddr(cmp.Or(b.HostIP, r.cfg.Address.String()))
+	addr, err := netip.ParseAddr(cmp.Or(b.HostIP, conv.cfg.Address.String()))
 	switch {
 	case err != nil || port == 0:
 		return at, 0
-	case addr == r.cfg.Address, addr.IsUnspecified() && addr.Is4() == r.cfg.Address.Is4():
-		return netip.AddrPortFrom(r.cfg.Address, port), 5
+	case addr == conv.cfg.Address, addr.IsUnspecified() && addr.Is4() == conv.cfg.Address.Is4():
+		return netip.AddrPortFrom(conv.cfg.Address, port), 5
 	case addr.IsLoopback():
 		return netip.AddrPortFrom(addr, port), 2
 	case !addr.IsUnspecified():
 		return netip.AddrPortFrom(addr, port), 4
-	case r.cfg.OtherAddress.IsValid():
-		return netip.AddrPortFrom(r.cfg.OtherAddress, port), 3
+	case conv.cfg.OtherAddress.IsValid():
+		return netip.AddrPortFrom(conv.cfg.OtherAddress, port), 3
 	}
 	return netip.AddrPortFrom(netip.Addr{}, port), 1
 }

@@ -65,64 +65,64 @@ func health(status string) (catalog.Status, string) {
 	return catalog.Critical, "The engine reports that the container is not healthy"
 }
 
-func (r *converter) notef(format string, args ...any) {
-	if note := fmt.Sprintf(format, args...); !slices.Contains(r.notes, note) {
-		r.notes = append(r.notes, note)
+func (conv *converter) notef(format string, args ...any) {
+	if note := fmt.Sprintf(format, args...); !slices.Contains(conv.notes, note) {
+		conv.notes = append(conv.notes, note)
 	}
 }
 
-func (r *converter) services() (out []*definition.Service) {
-	own, inherited, withinLimits := r.container.settings()
+func (conv *converter) services() (out []*definition.Service) {
+	own, inherited, withinLimits := conv.container.settings()
 	for key, value := range inherited {
 		switch _, name := split(key); {
-		case !r.cfg.ImageNames && (name == "NAME" || name == "ID"):
+		case !conv.cfg.ImageNames && (name == "NAME" || name == "ID"):
 		case name == "IGNORE" && isOn(own["IGNORE"]): // the image cannot exempt ports from the container's SERVICE_IGNORE
 		default:
-			r.values[key] = value
+			conv.values[key] = value
 		}
 	}
-	maps.Copy(r.values, own)
-	onlyImageNames, origin := !r.values.hasName() && inherited.hasName(), r.container.origin
+	maps.Copy(conv.values, own)
+	onlyImageNames, origin := !conv.values.hasName() && inherited.hasName(), conv.container.origin
 	switch {
-	case r.values.ignoresAll():
+	case conv.values.ignoresAll():
 		return nil
 	case onlyImageNames && origin.err != nil && len(origin.registered) == 0:
-		r.noteUnknownImage()
+		conv.noteUnknownImage()
 		return nil
-	case !r.values.hasName() && !r.takesImageName():
+	case !conv.values.hasName() && !conv.takesImageName():
 		if onlyImageNames {
-			r.notef("only its image gives it a name: set SERVICE_NAME or SERVICE_IGNORE yourself, or containers.image_names")
+			conv.notef("only its image gives it a name: set SERVICE_NAME or SERVICE_IGNORE yourself, or containers.image_names")
 		}
 		return nil
 	case !withinLimits:
-		r.notef("it has more than %d SERVICE_ settings, or a key above %d or a value above %d bytes: shorten them",
+		conv.notef("it has more than %d SERVICE_ settings, or a key above %d or a value above %d bytes: shorten them",
 			maxSettings, maxKey, maxValue)
 		return nil
 	}
-	endpoints, err := r.endpoints()
+	endpoints, err := conv.endpoints()
 	if err != nil {
-		r.notef("%v", err)
+		conv.notef("%v", err)
 		return nil
 	}
-	r.notePorts(own, endpoints)
-	if len(endpoints) == 0 && r.values.hasName() {
-		r.notef("it has no port: %s; in the host's or a named network, a label such as SERVICE_80_NAME names a port",
-			r.container.howToPublish("one"))
+	conv.notePorts(own, endpoints)
+	if len(endpoints) == 0 && conv.values.hasName() {
+		conv.notef("it has no port: %s; in the host's or a named network, a label such as SERVICE_80_NAME names a port",
+			conv.container.howToPublish("one"))
 	}
 	named := 0
 	for _, e := range endpoints {
-		name := r.nameAt(e, len(endpoints) > 1)
+		name := conv.nameAt(e, len(endpoints) > 1)
 		if name == "" {
 			continue
 		}
 		if named++; named > maxPorts {
-			r.notes = nil
-			r.notef("it has more than %d ports with a name: name only those that clients look up, as in SERVICE_80_NAME", maxPorts)
+			conv.notes = nil
+			conv.notef("it has more than %d ports with a name: name only those that clients look up, as in SERVICE_80_NAME", maxPorts)
 			return nil
 		}
-		s, err := r.service(name, e, len(endpoints) > 1)
+		s, err := conv.service(name, e, len(endpoints) > 1)
 		if err != nil {
-			r.notef("port %s is not registered: %v", e.port, err)
+			conv.notef("port %s is not registered: %v", e.port, err)
 			continue
 		}
 		out = append(out, s)
@@ -132,73 +132,75 @@ func (r *converter) services() (out []*definition.Service) {
 
 // takesImageName reports whether services without a SERVICE_NAME are named after the image. This never applies to a container that
 // shares another container's network.
-func (r *converter) takesImageName() bool { return r.cfg.Unnamed && r.container.sharedWith() == "" }
+func (conv *converter) takesImageName() bool {
+	return conv.cfg.Unnamed && conv.container.sharedWith() == ""
+}
 
-func (r *converter) noteUnknownImage() {
+func (conv *converter) noteUnknownImage() {
 	remedy := "check that the agent may GET /images/ID/json"
-	if errors.Is(r.container.origin.err, errImageGone) {
+	if errors.Is(conv.container.origin.err, errImageGone) {
 		remedy = "create the container anew, or set containers.image_names"
 	}
-	r.notef("its name may come from its image, which cannot be read (%v): %s", r.container.origin.err, remedy)
+	conv.notef("its name may come from its image, which cannot be read (%v): %s", conv.container.origin.err, remedy)
 }
 
 // notePorts reports settings for ports that the container does not have.
-func (r *converter) notePorts(own settings, endpoints []endpoint) {
+func (conv *converter) notePorts(own settings, endpoints []endpoint) {
 	for _, key := range own.sorted() {
 		switch port, name := split(key); {
 		case port == "":
 		case parsePort(port) == 0:
-			r.notef("%q has an invalid port: use 1 to 65535", prefix+key)
+			conv.notef("%q has an invalid port: use 1 to 65535", prefix+key)
 		case name == "NETWORK":
-			r.notef("%q has no effect: use SERVICE_NETWORK", prefix+key)
+			conv.notef("%q has no effect: use SERVICE_NETWORK", prefix+key)
 		case name != "IGNORE" && !slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.port == port }):
-			r.notef("%q has no effect: name the port inside the container, or %s", prefix+key, r.container.howToPublish("port "+port))
+			conv.notef("%q has no effect: name the port inside the container, or %s", prefix+key, conv.container.howToPublish("port "+port))
 		}
 	}
 }
 
 // nameAt returns the service name for e, or "" if the port is unnamed or ignored. several is true if the container has more than
 // one endpoint.
-func (r *converter) nameAt(e endpoint, several bool) string {
-	if r.values.ignores(e.port) {
+func (conv *converter) nameAt(e endpoint, several bool) string {
+	if conv.values.ignores(e.port) {
 		return ""
 	}
-	name := r.values["NAME"]
-	if name == "" && r.takesImageName() {
-		name = imageName(r.container.Config.Image)
+	name := conv.values["NAME"]
+	if name == "" && conv.takesImageName() {
+		name = imageName(conv.container.Config.Image)
 	}
 	if name != "" && several {
 		name += "-" + e.port
 	}
-	return cmp.Or(r.values[e.port+"_NAME"], name)
+	return cmp.Or(conv.values[e.port+"_NAME"], name)
 }
 
 // service builds and validates the service definition for e.
-func (r *converter) service(name string, e endpoint, several bool) (*definition.Service, error) {
-	values := r.values.forPort(e.port)
+func (conv *converter) service(name string, e endpoint, several bool) (*definition.Service, error) {
+	values := conv.values.forPort(e.port)
 	s := &definition.Service{Name: name, ID: values["ID"], Tags: taglist.Split(values["TAGS"]), Port: int(e.at.Port())}
 	switch {
 	case s.ID == "":
-		s.ID = r.cfg.NodeName + ":" + r.container.name() + e.suffix()
-	case several && r.values[e.port+"_ID"] == "":
+		s.ID = conv.cfg.NodeName + ":" + conv.container.name() + e.suffix()
+	case several && conv.values[e.port+"_ID"] == "":
 		s.ID += e.suffix()
 	case several && e.udp:
 		s.ID += ":udp"
 	}
 	if !e.at.Addr().IsValid() {
 		return nil, fmt.Errorf("it is published only for an IP family in which the node has no address: "+
-			"publish it on %s, or set advertise_addr_ipv4 or advertise_addr_ipv6", r.cfg.Address)
+			"publish it on %s, or set advertise_addr_ipv4 or advertise_addr_ipv6", conv.cfg.Address)
 	}
-	if e.at.Addr() != r.cfg.Address || e.oneFamily {
+	if e.at.Addr() != conv.cfg.Address || e.oneFamily {
 		s.Address = e.at.Addr().String()
 	}
-	if e.at.Addr().IsLoopback() && !r.cfg.Address.IsLoopback() {
+	if e.at.Addr().IsLoopback() && !conv.cfg.Address.IsLoopback() {
 		return nil, errors.New("it is published only on loopback, which other machines cannot reach: publish it on another address")
 	}
-	s.Meta = r.meta(values)
+	s.Meta = conv.meta(values)
 	err := validate(s)
 	if err == nil {
-		s.Checks, err = r.checks(values, e)
+		s.Checks, err = conv.checks(values, e)
 	}
 	return s, err
 }
@@ -211,14 +213,14 @@ func imageName(image string) string {
 }
 
 // meta returns the service metadata, which consists of the SERVICE_ labels with no predefined meaning.
-func (r *converter) meta(values settings) (meta map[string]string) {
+func (conv *converter) meta(values settings) (meta map[string]string) {
 	for _, name := range values.sorted() {
 		if !isMeta(name) {
 			continue
 		}
 		lower, value := strings.ToLower(name), values[name]
 		if len(definition.CheckMeta(map[string]string{lower: value}, "consul-")) > 0 {
-			r.notef("the label %q is not valid metadata: its key is reserved or has special characters, or it is too long", prefix+name)
+			conv.notef("the label %q is not valid metadata: its key is reserved or has special characters, or it is too long", prefix+name)
 			continue
 		}
 		if meta == nil {

@@ -12,6 +12,6 @@
 // collector need not scan. An entry has a Dependency for each name that it is
 // made from, with the name's counter in Versions and the state of its datacenter.
 //
-// The package does no I/O and only reproduces decisions that the slow path has
-// already made.
+// The package does no I/O. It reproduces decisions that the slow path has already made, with one rule of its own: Negative.Split
+// parses plain names of services and nodes, so that a name that was never asked for can get NXDOMAIN.
 package fastpath

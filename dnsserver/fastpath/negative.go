@@ -144,29 +144,29 @@ func (q *Query) writeSOA(msg []byte, r *Reply, rcode, domain int, ttl uint32, ti
 	// The SOA owner name must be lower case, so it can only point to a lower-case suffix of the question. The labels before that
 	// suffix are written in full.
 	name := q.Name()[len(q.Name())-domain:]
-	own := 0
-	for asked := q.spelled(msg, domain); !q.Lower && !bytes.Equal(asked[own:], name[own:]); {
-		own += 1 + int(name[own])
+	literalLen := 0
+	for asked := q.spelled(msg, domain); !q.Lower && !bytes.Equal(asked[literalLen:], name[literalLen:]); {
+		literalLen += 1 + int(name[literalLen])
 	}
-	first := own + len(owner)
-	if name[own] == 0 {
-		first = domain
+	ownerLen := literalLen + len(owner)
+	if name[literalLen] == 0 {
+		ownerLen = domain
 	}
-	const rest = 2 + 2 + 4 + 2 + 4 + timersLen // type, class, TTL, data length, serial and timers
-	size := q.End + first + len(nsLabel) + len(owner) + len(hostmasterLabel) + len(owner) + rest
-	plain := q.End + domain + len(nsLabel) + domain + len(hostmasterLabel) + domain + rest
-	if size > r.Room.Size || (r.Room.Plain && plain > r.Room.Size) || size+q.OPTLen(r) > len(msg) {
+	const fieldsLen = 2 + 2 + 4 + 2 + 4 + timersLen // type, class, TTL, data length, serial and timers
+	size := q.End + ownerLen + len(nsLabel) + len(owner) + len(hostmasterLabel) + len(owner) + fieldsLen
+	uncompressedSize := q.End + domain + len(nsLabel) + domain + len(hostmasterLabel) + domain + fieldsLen
+	if size > r.Room.Size || (r.Room.Plain && uncompressedSize > r.Room.Size) || size+q.OPTLen(r) > len(msg) {
 		return 0, false
 	}
 	q.writeHeader(msg, r, FlagAA|uint16(rcode), 0, 1, 0)
-	pointer := 0xC000 | uint16(q.End-fixedLen-domain+own)
-	b := append(msg[q.End:q.End], name[:own]...)
-	if name[own] == 0 {
+	pointer := 0xC000 | uint16(q.End-fixedLen-domain+literalLen)
+	b := append(msg[q.End:q.End], name[:literalLen]...)
+	if name[literalLen] == 0 {
 		b = append(b, 0)
 	} else {
 		b = binary.BigEndian.AppendUint16(b, pointer)
 	}
-	if own > 0 {
+	if literalLen > 0 {
 		pointer = 0xC000 | uint16(q.End)
 	}
 	b = append(b, 0, typeSOA, 0, classIN)

@@ -39,9 +39,9 @@ func (d *Protocol) Track(c net.Conn) *Conn {
 	return out
 }
 
-func (c *Conn) begin(d *Protocol, l *current) {
+func (c *Conn) begin(d *Protocol, cur *current) {
 	c.owner.Store(d)
-	c.checked.Store(l)
+	c.checked.Store(cur)
 }
 
 // Admit registers the connection for CloseRefused until it is closed. It returns an error if the
@@ -136,57 +136,57 @@ func (c *Conn) check() error {
 	return nil
 }
 
-// sameRules reports whether l and o permit the same peers.
-func (l *current) sameRules(o *current) bool {
-	if l == o {
+// sameRules reports whether cur and o permit the same peers.
+func (cur *current) sameRules(o *current) bool {
+	if cur == o {
 		return true
 	}
-	sameCrypto := l.min == o.min && slices.Equal(l.suites, o.suites) && slices.Equal(l.curves, o.curves)
-	sameTrust := l.roots.Equal(o.roots) && (l.cert == nil) == (o.cert == nil) && l.identity.Rules == o.identity.Rules
-	sameChecks := l.part.VerifyIncoming == o.part.VerifyIncoming && l.part.VerifyOutgoing == o.part.VerifyOutgoing &&
-		l.part.VerifyServerHostname == o.part.VerifyServerHostname && l.part.UseAutoCert == o.part.UseAutoCert
+	sameCrypto := cur.min == o.min && slices.Equal(cur.suites, o.suites) && slices.Equal(cur.curves, o.curves)
+	sameTrust := cur.roots.Equal(o.roots) && (cur.cert == nil) == (o.cert == nil) && cur.identity.Rules == o.identity.Rules
+	sameChecks := cur.part.VerifyIncoming == o.part.VerifyIncoming && cur.part.VerifyOutgoing == o.part.VerifyOutgoing &&
+		cur.part.VerifyServerHostname == o.part.VerifyServerHostname && cur.part.UseAutoCert == o.part.UseAutoCert
 	return sameCrypto && sameTrust && sameChecks
 }
 
 // permit applies the rules of a handshake to an established connection.
-func (l *current) permit(k kind, p Peer, now time.Time) error {
+func (cur *current) permit(k kind, p Peer, now time.Time) error {
 	outgoing := p.Dialed != ""
 	switch {
-	case outgoing && !l.part.VerifyOutgoing && p.Link == "":
+	case outgoing && !cur.part.VerifyOutgoing && p.Link == "":
 		return nil // verify_outgoing is off, so any connection is allowed
 	case p.TLS == nil && outgoing:
 		return fault.Newf(fault.Denied, "the connection is not encrypted, but verify_outgoing requires TLS; new connections use it")
-	case p.TLS == nil && l.part.VerifyIncoming:
+	case p.TLS == nil && cur.part.VerifyIncoming:
 		return fault.Newf(fault.Denied, "the connection is not encrypted, but verify_incoming requires TLS: enable TLS at the peer")
 	case p.TLS == nil:
 		return nil
-	case p.TLS.Version < l.min:
+	case p.TLS.Version < cur.min:
 		return fault.Newf(fault.Denied,
 			"the connection's version %s is below tls_min_version: upgrade the peer, or lower the setting", tls.VersionName(p.TLS.Version))
-	case p.TLS.Version < tls.VersionTLS13 && !l.hasSuite(p.TLS.CipherSuite):
+	case p.TLS.Version < tls.VersionTLS13 && !cur.hasSuite(p.TLS.CipherSuite):
 		return fault.Newf(fault.Denied,
 			"the connection's cipher suite %s is not in tls_cipher_suites: add it, or change the suites of the peer",
 			tls.CipherSuiteName(p.TLS.CipherSuite))
-	case len(l.curves) > 0 && !slices.Contains(l.curves, p.TLS.CurveID):
+	case len(cur.curves) > 0 && !slices.Contains(cur.curves, p.TLS.CurveID):
 		return fault.Newf(fault.Denied,
 			"the connection's key exchange group %s is not in tls_ecdh_curves: add it, or change the groups of the peer", p.TLS.CurveID)
 	case p.Link != "":
-		return l.verifyLink(*p.TLS, p.Link, !outgoing, now)
+		return cur.verifyLink(*p.TLS, p.Link, !outgoing, now)
 	case outgoing:
-		return l.verifyDialed(k, *p.TLS, p.Dialed, now)
-	case l.cert == nil && !l.part.UseAutoCert:
+		return cur.verifyDialed(k, *p.TLS, p.Dialed, now)
+	case cur.cert == nil && !cur.part.UseAutoCert:
 		return fault.Newf(fault.Denied, "this agent has no certificate for the connection: TLS needs cert_file and key_file")
 	case p.Server:
-		return l.verifyServer(*p.TLS, now)
-	case l.part.VerifyIncoming:
-		return l.verifyClient(k, *p.TLS, now)
+		return cur.verifyServer(*p.TLS, now)
+	case cur.part.VerifyIncoming:
+		return cur.verifyClient(k, *p.TLS, now)
 	}
 	return nil
 }
 
-func (l *current) hasSuite(id uint16) bool {
-	if len(l.suites) > 0 {
-		return slices.Contains(l.suites, id)
+func (cur *current) hasSuite(id uint16) bool {
+	if len(cur.suites) > 0 {
+		return slices.Contains(cur.suites, id)
 	}
 	return slices.ContainsFunc(tls.CipherSuites(), func(s *tls.CipherSuite) bool { return s.ID == id })
 }

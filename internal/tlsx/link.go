@@ -30,15 +30,15 @@ func (d *Protocol) RequireLink(cs tls.ConnectionState, datacenter string, incomi
 	return d.load().verifyLink(cs, datacenter, incoming, time.Now())
 }
 
-func (l *current) verifyLink(cs tls.ConnectionState, datacenter string, incoming bool, now time.Time) error {
-	if l.ofMesh(cs) {
+func (cur *current) verifyLink(cs tls.ConnectionState, datacenter string, incoming bool, now time.Time) error {
+	if cur.ofMesh(cs) {
 		return errMeshServer
 	}
-	name, usage, whose := l.cfg.serverName(datacenter), x509.ExtKeyUsageServerAuth, "the hub's"
+	name, usage, whose := cur.cfg.serverName(datacenter), x509.ExtKeyUsageServerAuth, "the hub's"
 	if incoming {
 		usage, whose = x509.ExtKeyUsageClientAuth, "the site's"
 	}
-	chains, err := l.chains(raw(cs), name, usage, now)
+	chains, err := cur.chains(raw(cs), name, usage, now)
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return fault.Newf(fault.Denied, "%s certificate is signed by another CA: give all datacenters the same CA in ca_file", whose)
 	}
@@ -50,7 +50,7 @@ func (l *current) verifyLink(cs tls.ConnectionState, datacenter string, incoming
 		return fault.Newf(fault.Denied, "%s certificate is valid from %s to %s only: renew it, or correct the clock",
 			whose, day(invalid.Cert.NotBefore), day(invalid.Cert.NotAfter))
 	}
-	return cmp.Or(err, l.permitChains(chains, true))
+	return cmp.Or(err, cur.permitChains(chains, true))
 }
 
 // IsServer reports whether the peer of an outgoing connection presented a certificate for server.*.DOMAIN. It does not verify the

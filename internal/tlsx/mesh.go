@@ -1,7 +1,6 @@
 package tlsx
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"slices"
@@ -28,47 +27,51 @@ type Mesh struct {
 }
 
 // own returns the certificate that this agent presents, or nil.
-func (l *current) own() *tls.Certificate {
-	if get := l.cfg.Mesh.Certificate; get != nil && l.part.UseAutoCert {
+func (cur *current) own() *tls.Certificate {
+	if get := cur.cfg.Mesh.Certificate; get != nil && cur.part.UseAutoCert {
 		if c := get(); c != nil {
 			return c
 		}
 	}
-	return l.cert
+	return cur.cert
 }
 
 // ofMesh reports whether the peer presented a mesh certificate.
-func (l *current) ofMesh(cs tls.ConnectionState) bool {
-	return l.cfg.Mesh.Issued != nil && len(cs.PeerCertificates) > 0 && l.cfg.Mesh.Issued(cs.PeerCertificates[0])
+func (cur *current) ofMesh(cs tls.ConnectionState) bool {
+	return cur.cfg.Mesh.Issued != nil && len(cs.PeerCertificates) > 0 && cur.cfg.Mesh.Issued(cs.PeerCertificates[0])
 }
 
 var errMeshServer = fault.Newf(fault.Denied,
 	"the certificate comes from the mesh's authority, which cannot certify servers: create one with \"consul tls cert create -server\"")
 
 // verifyClient checks the peer of an incoming connection under verify_incoming.
-func (l *current) verifyClient(k kind, cs tls.ConnectionState, now time.Time) error {
+func (cur *current) verifyClient(k kind, cs tls.ConnectionState, now time.Time) error {
 	switch {
-	case !k.anyName || !l.ofMesh(cs):
-		return l.verify(raw(cs), "", x509.ExtKeyUsageClientAuth, now)
-	case l.cfg.Mesh.VerifyAgent == nil:
+	case !k.anyName || !cur.ofMesh(cs):
+		return cur.verify(raw(cs), "", x509.ExtKeyUsageClientAuth, now)
+	case cur.cfg.Mesh.VerifyAgent == nil:
 		return fault.Newf(fault.Denied,
 			"the certificate comes from the mesh's authority, which this server accepts only with auto_encrypt.allow_tls: "+
 				"set that, or give the agent a certificate of the CA in ca_file")
 	}
-	return fault.With(fault.Denied, l.cfg.Mesh.VerifyAgent(cs.PeerCertificates, now))
+	return fault.With(fault.Denied, cur.cfg.Mesh.VerifyAgent(cs.PeerCertificates, now))
 }
 
 // requireAgent configures c, for the server port, to require a certificate that verifyClient accepts.
-func (l *current) requireAgent(c *tls.Config, k kind) {
+func (cur *current) requireAgent(c *tls.Config, k kind) {
 	c.ClientAuth = tls.RequireAndVerifyClientCert // in this mode the TLS alert tells the peer the reason
-	if l.cfg.Mesh.VerifyAgent != nil {
+	if cur.cfg.Mesh.VerifyAgent != nil {
 		c.ClientAuth, c.ClientCAs = tls.RequireAnyClientCert, nil
 	}
-	c.VerifyPeerCertificate = func(chain [][]byte, verified [][]*x509.Certificate) (err error) {
-		var cs tls.ConnectionState
-		if cs.PeerCertificates, err = x509.ParseCertificates(slices.Concat(chain...)); err != nil || (len(verified) > 0 && !l.ofMesh(cs)) {
-			return cmp.Or(err, l.permitChains(verified, false))
+	c.VerifyPeerCertificate = func(chain [][]byte, verified [][]*x509.Certificate) error {
+		certs, err := x509.ParseCertificates(slices.Concat(chain...))
+		if err != nil {
+			return err
 		}
-		return l.verifyClient(k, cs, time.Now())
+		cs := tls.ConnectionState{PeerCertificates: certs}
+		if len(verified) > 0 && !cur.ofMesh(cs) {
+			return cur.permitChains(verified, false)
+		}
+		return cur.verifyClient(k, cs, time.Now())
 	}
 }

@@ -219,9 +219,9 @@ func ForService(part Part) (*tls.Config, error) {
 	return (&current{parsedSettings: &parsedSettings{roots: poolOf(roots), cert: cert}}).service(), err
 }
 
-func (l *current) service() *tls.Config {
-	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: l.roots}
-	if cert := l.own(); cert != nil {
+func (cur *current) service() *tls.Config {
+	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: cur.roots}
+	if cert := cur.own(); cert != nil {
 		// Present the certificate even if the service does not list its CA as acceptable, so that
 		// the service makes the decision and reports it.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil }
@@ -237,22 +237,22 @@ func (d *Protocol) RequireServer(cs tls.ConnectionState) error {
 	return d.load().verifyServer(cs, time.Now())
 }
 
-func (l *current) verifyServer(cs tls.ConnectionState, now time.Time) error {
-	if l.ofMesh(cs) {
+func (cur *current) verifyServer(cs tls.ConnectionState, now time.Time) error {
+	if cur.ofMesh(cs) {
 		return errMeshServer
 	}
-	return l.verify(raw(cs), l.cfg.serverName(l.cfg.Datacenter), x509.ExtKeyUsageClientAuth, now)
+	return cur.verify(raw(cs), cur.cfg.serverName(cur.cfg.Datacenter), x509.ExtKeyUsageClientAuth, now)
 }
 
 // verifyDialed checks the peer of an outgoing connection.
-func (l *current) verifyDialed(k kind, cs tls.ConnectionState, name string, now time.Time) error {
-	if k.anyName && l.ofMesh(cs) {
+func (cur *current) verifyDialed(k kind, cs tls.ConnectionState, name string, now time.Time) error {
+	if k.anyName && cur.ofMesh(cs) {
 		return errMeshServer
 	}
-	if k.anyName && !l.part.VerifyServerHostname {
+	if k.anyName && !cur.part.VerifyServerHostname {
 		name = ""
 	}
-	return l.verify(raw(cs), name, x509.ExtKeyUsageServerAuth, now)
+	return cur.verify(raw(cs), name, x509.ExtKeyUsageServerAuth, now)
 }
 
 func raw(cs tls.ConnectionState) [][]byte {

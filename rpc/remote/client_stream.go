@@ -20,7 +20,7 @@ type clientStream struct {
 }
 
 func (s *clientStream) Send(v any) error {
-	req := &request{in: v}
+	req := &outgoingMessage{body: v}
 	err := s.stream.SendMsg(req)
 	switch {
 	case err == nil:
@@ -30,12 +30,12 @@ func (s *clientStream) Send(v any) error {
 	case errors.Is(err, io.EOF): // Recv returns the reason
 		return fault.Newf(fault.Unavailable, "the message was not sent, because the stream to the server has ended")
 	default:
-		return s.explain(err, &reply{})
+		return s.explain(err, &incomingMessage{})
 	}
 }
 
 func (s *clientStream) Recv(into any) error {
-	rep := &reply{out: into}
+	rep := &incomingMessage{body: into}
 	err := s.stream.RecvMsg(rep)
 	if err == nil && rep.err == nil {
 		return nil
@@ -52,8 +52,8 @@ func (s *clientStream) Recv(into any) error {
 
 // explain attaches a fault kind to err. A broken stream is always Unavailable, never Unknown,
 // because stream messages do not modify state.
-func (s *clientStream) explain(err error, rep *reply) error {
-	err = s.conn.explain(s.ctx, err, &request{sent: true}, rep)
+func (s *clientStream) explain(err error, rep *incomingMessage) error {
+	err = s.conn.explain(s.ctx, err, &outgoingMessage{sent: true}, rep)
 	if l, ok := errors.AsType[*LostError](err); ok {
 		return fault.With(fault.Unavailable, l)
 	}

@@ -18,30 +18,30 @@ func newCodec() (grpcCodec, error) {
 // Name returns the subtype in application/grpc+cbor.
 func (grpcCodec) Name() string { return "cbor" }
 
-// request is an outgoing message. It records whether it was sent, or why it could not be
+// outgoingMessage is a request or a reply to send. It records whether it was sent, or why it could not be
 // encoded.
-type request struct {
-	in   any
+type outgoingMessage struct {
+	body any
 	sent bool
 	err  error
 }
 
-// reply is an incoming message. It records any decoding error, which gRPC would otherwise replace
+// incomingMessage is a request or a reply to receive. It records any decoding error, which gRPC would otherwise replace
 // with its own.
-type reply struct {
-	out     any
+type incomingMessage struct {
+	body    any
 	err     error
 	trailer metadata.MD // set when the call has ended
 }
 
 func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
-	req, ok := v.(*request)
+	msg, ok := v.(*outgoingMessage)
 	if ok {
-		v = req.in
+		v = msg.body
 	}
 	b, err := c.Encode(v)
 	if ok {
-		req.sent, req.err = err == nil, err
+		msg.sent, msg.err = err == nil, err
 	}
 	if err != nil {
 		return nil, err
@@ -52,8 +52,8 @@ func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
 func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buf.Free()
-	if r, ok := v.(*reply); ok {
-		r.err = c.Decode(buf.ReadOnlyData(), r.out)
+	if r, ok := v.(*incomingMessage); ok {
+		r.err = c.Decode(buf.ReadOnlyData(), r.body)
 		return nil
 	}
 	return c.Decode(buf.ReadOnlyData(), v)

@@ -132,7 +132,7 @@ func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
 func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 	channel := c.begin(method != pingMethod)
 	defer c.end()
-	req, rep := &request{in: in}, &reply{out: out}
+	req, rep := &outgoingMessage{body: in}, &incomingMessage{body: out}
 	err := channel.Invoke(outgoing(ctx), pathPrefix+method, req, rep, grpc.Trailer(&rep.trailer))
 	if err == nil && rep.err == nil {
 		return nil
@@ -141,7 +141,7 @@ func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 }
 
 // explain converts the error from a call into one with the appropriate fault kind.
-func (c *Conn) explain(ctx context.Context, err error, req *request, rep *reply) error {
+func (c *Conn) explain(ctx context.Context, err error, req *outgoingMessage, rep *incomingMessage) error {
 	switch {
 	case req.err != nil:
 		return fault.Newf(fault.Invalid, "could not encode a request to server %s: %w", c.cfg.Addr, req.err)

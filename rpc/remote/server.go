@@ -108,28 +108,28 @@ func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 }
 
 func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operation) error {
-	in, out := &reply{out: op.NewIn()}, op.NewOut()
+	in, out := &incomingMessage{body: op.NewIn()}, op.NewOut()
 	if err := receive(ss, in); err != nil {
 		return err
 	}
 	if err := s.deps.Permit(connOf(ss.Context()), op.Name); err != nil {
 		return err
 	}
-	if err := s.deps.Handler.Call(ctx, op.Name, in.out, out); err != nil {
+	if err := s.deps.Handler.Call(ctx, op.Name, in.body, out); err != nil {
 		return err
 	}
 	return send(ss, out)
 }
 
 func ping(ss grpc.ServerStream) error {
-	if err := receive(ss, &reply{out: new(rpc.Empty)}); err != nil {
+	if err := receive(ss, &incomingMessage{body: new(rpc.Empty)}); err != nil {
 		return err
 	}
 	return send(ss, &rpc.Empty{})
 }
 
 // receive reads and decodes the next message. A malformed message yields a fault.Invalid error.
-func receive(ss grpc.ServerStream, into *reply) error {
+func receive(ss grpc.ServerStream, into *incomingMessage) error {
 	err := ss.RecvMsg(into)
 	switch {
 	case err == nil && into.err == nil:
@@ -147,7 +147,7 @@ func receive(ss grpc.ServerStream, into *reply) error {
 
 // send encodes and writes v. If v cannot be encoded or is too large, the peer receives an error.
 func send(ss grpc.ServerStream, v any) error {
-	msg := &request{in: v}
+	msg := &outgoingMessage{body: v}
 	err := ss.SendMsg(msg)
 	switch {
 	case err == nil:

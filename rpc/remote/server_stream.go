@@ -49,7 +49,7 @@ func (s *serverStream) receive() {
 	for {
 		select {
 		case into := <-s.requests:
-			err := receive(s.ServerStream, &reply{out: into})
+			err := receive(s.ServerStream, &incomingMessage{body: into})
 			select {
 			case s.received <- err:
 			case <-s.closed:

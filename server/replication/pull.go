@@ -69,39 +69,39 @@ func (s *Replicator) Replicate(ctx context.Context) {
 }
 
 // pull replicates a kind once, and updates the record of kinds that were never replicated.
-func (s *puller) pull(ctx context.Context, k kind, index uint64) (uint64, error) {
-	next, err := k.pull(s, ctx, index)
-	s.noteACLStatus(k, next, err)
+func (pl *puller) pull(ctx context.Context, k kind, index uint64) (uint64, error) {
+	next, err := k.pull(pl, ctx, index)
+	pl.noteACLStatus(k, next, err)
 	switch {
 	case err == nil:
-		err = s.noteCopied(ctx, k.id)
-		s.dismissReturned(ctx, k.id)
+		err = pl.noteCopied(ctx, k.id)
+		pl.dismissReturned(ctx, k.id)
 	case errors.Is(err, fault.Denied) && k.filtered:
-		err = errors.Join(err, s.noteMissing(ctx, k.id))
+		err = errors.Join(err, pl.noteMissing(ctx, k.id))
 	}
 	return next, err
 }
 
 // replicate pulls a kind in a loop, backing off after failures, until ctx is done.
-func (s *puller) replicate(ctx context.Context, k kind) {
+func (pl *puller) replicate(ctx context.Context, k kind) {
 	name := k.name
-	log := s.Log.With(zap.String("what", name), zap.String("primary", s.Primary()))
+	log := pl.Log.With(zap.String("what", name), zap.String("primary", pl.Primary()))
 	var index uint64
 	failures, current := 0, false
-	s.replications.update(name, func(*ReplicationStatus) {})
-	defer s.replications.remove(name)
+	pl.replications.update(name, func(*ReplicationStatus) {})
+	defer pl.replications.remove(name)
 	for ctx.Err() == nil {
-		began, token := time.Now(), s.agentReplicationToken()
-		next, err := uint64(0), s.awaitPromoted(ctx)
+		began, token := time.Now(), pl.agentReplicationToken()
+		next, err := uint64(0), pl.awaitPromoted(ctx)
 		if err == nil {
-			next, err = s.pull(ctx, k, index)
+			next, err = pl.pull(ctx, k, index)
 		}
 		if err == nil {
 			if next < index {
 				next = 0 // the primary was restored or replaced: copy everything again
 			}
 			index, failures = next, 0
-			s.replications.update(name, func(c *ReplicationStatus) { c.Index, c.Current, c.At, c.Error = index, true, time.Now(), "" })
+			pl.replications.update(name, func(c *ReplicationStatus) { c.Index, c.Current, c.At, c.Error = index, true, time.Now(), "" })
 			if !current {
 				log.Info("replication from the primary datacenter is up to date", zap.Uint64("index", index))
 				current = true
@@ -117,7 +117,7 @@ func (s *puller) replicate(ctx context.Context, k kind) {
 		}
 		// start over: the primary may come back with lower indexes, and a query with the old index would block
 		index = 0
-		stopped := s.source.isStopped() // Source.setStopped has already logged this case
+		stopped := pl.source.isStopped() // Source.setStopped has already logged this case
 		if failures == 0 && !stopped {
 			log.Warn("replication from the primary datacenter failed; "+
 				"retrying, and this datacenter uses its last copy meanwhile. "+
@@ -125,30 +125,30 @@ func (s *puller) replicate(ctx context.Context, k kind) {
 		}
 		failures++
 		current = false
-		s.replications.update(name, func(c *ReplicationStatus) { c.Current, c.Error = false, err.Error() })
+		pl.replications.update(name, func(c *ReplicationStatus) { c.Current, c.Error = false, err.Error() })
 		pause := sleep.Doubled(failures, backend.RetryMin, retryMax)
 		if stopped {
 			pause = sourceInterval
 		} else if errors.Is(err, fault.NoRoute) || errors.Is(err, fault.NoLeader) || errors.Is(err, errMissingLinks) {
 			pause = min(pause, retryAway)
 		}
-		s.pauseWith(ctx, k.id, token, sleep.Jitter(pause))
+		pl.pauseWith(ctx, k.id, token, sleep.Jitter(pause))
 	}
 }
 
 // pauseWith waits for d, until the kind is needed, or until the replication token changes. The primary may have refused the old
 // token, and revocations must not wait for the rest of the pause.
-func (s *puller) pauseWith(ctx context.Context, id promotion.Kind, token string, d time.Duration) {
+func (pl *puller) pauseWith(ctx context.Context, id promotion.Kind, token string, d time.Duration) {
 	const look = time.Second
 	for ; d > 0; d -= look {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.needed[id]:
+		case <-pl.needed[id]:
 			return
 		case <-time.After(min(d, look)):
 		}
-		if s.agentReplicationToken() != token {
+		if pl.agentReplicationToken() != token {
 			return
 		}
 	}

@@ -77,63 +77,63 @@ const replicationBatch = 100
 
 // writeReplicas applies replicated changes in batches. Deletions go first, so that their names
 // can be reused.
-func writeReplicas[T any](ctx context.Context, s *puller, put []T,
+func writeReplicas[T any](ctx context.Context, pl *puller, put []T,
 	gone []string, into func(c *fsm.ChangeACL, put []T, gone []string)) error {
 	for part := range slices.Chunk(gone, replicationBatch) {
 		c := &fsm.ChangeACL{Copied: true}
 		into(c, nil, part)
-		if err := s.ApplyACLs(ctx, c); err != nil {
+		if err := pl.ApplyACLs(ctx, c); err != nil {
 			return err
 		}
 	}
 	for part := range slices.Chunk(put, replicationBatch) {
 		c := &fsm.ChangeACL{Copied: true}
 		into(c, part, nil)
-		if err := s.ApplyACLs(ctx, c); err != nil {
+		if err := pl.ApplyACLs(ctx, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *puller) acls() state.ACLs { return s.Store.State().ACLs(nil) }
+func (pl *puller) acls() state.ACLs { return pl.Store.State().ACLs(nil) }
 
-func (s *puller) pullPolicies(ctx context.Context, index uint64) (uint64, error) {
-	out, err := rpc.Call(ctx, &s.source, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: s.PrimaryReadOptions(index)})
+func (pl *puller) pullPolicies(ctx context.Context, index uint64) (uint64, error) {
+	out, err := rpc.Call(ctx, &pl.source, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: pl.PrimaryReadOptions(index)})
 	if err != nil {
 		return 0, err
 	}
-	if err := s.saveUnreplicated(ctx, promotion.Policy, policyObjects(out.Policies)); err != nil {
+	if err := pl.saveUnreplicated(ctx, promotion.Policy, policyObjects(out.Policies)); err != nil {
 		return 0, err
 	}
-	_, have := s.acls().Policies()
+	_, have := pl.acls().Policies()
 	put, gone := diff(have, out.Policies, func(p *acl.Policy) string { return p.ID },
 		func(a, b *acl.Policy) bool { return string(a.Hash) == string(b.Hash) })
 	put = freeNames(have, put, func(p *acl.Policy) string { return p.ID }, func(p *acl.Policy) *string { return &p.Name },
 		// clearing the hash forces another copy if replication is interrupted here
 		func(p *acl.Policy) *acl.Policy { c := *p; c.Hash = nil; return &c })
-	return out.Index, writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Policy, gone []string) {
+	return out.Index, writeReplicas(ctx, pl, put, gone, func(c *fsm.ChangeACL, put []*acl.Policy, gone []string) {
 		c.Policies, c.DeletePolicies = put, gone
 	})
 }
 
-func (s *puller) pullRoles(ctx context.Context, index uint64) (uint64, error) {
-	out, err := rpc.Call(ctx, &s.source, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: s.PrimaryReadOptions(index)})
+func (pl *puller) pullRoles(ctx context.Context, index uint64) (uint64, error) {
+	out, err := rpc.Call(ctx, &pl.source, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: pl.PrimaryReadOptions(index)})
 	if err != nil {
 		return 0, err
 	}
-	if err := s.saveUnreplicated(ctx, promotion.Role, roleObjects(out.Roles)); err != nil {
+	if err := pl.saveUnreplicated(ctx, promotion.Role, roleObjects(out.Roles)); err != nil {
 		return 0, err
 	}
-	_, have := s.acls().Roles()
+	_, have := pl.acls().Roles()
 	put, gone := diff(have, out.Roles, func(r *acl.Role) string { return r.ID },
 		func(a, b *acl.Role) bool { return string(a.Hash) == string(b.Hash) })
 	put = freeNames(have, put, func(r *acl.Role) string { return r.ID }, func(r *acl.Role) *string { return &r.Name },
 		func(r *acl.Role) *acl.Role { c := *r; c.Hash = nil; return &c })
-	put, postponed := awaitLinks(ctx, s, promotion.Role, put, func(now state.ACLs, r *acl.Role) (missing, stored bool) {
+	put, postponed := awaitLinks(ctx, pl, promotion.Role, put, func(now state.ACLs, r *acl.Role) (missing, stored bool) {
 		return hasMissingLink(now, r.Policies, nil), now.FindRole(r.ID) != nil
 	})
-	err = writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Role, gone []string) {
+	err = writeReplicas(ctx, pl, put, gone, func(c *fsm.ChangeACL, put []*acl.Role, gone []string) {
 		c.Roles, c.DeleteRoles = put, gone
 	})
 	return out.Index, cmp.Or(err, postponed)
@@ -141,8 +141,8 @@ func (s *puller) pullRoles(ctx context.Context, index uint64) (uint64, error) {
 
 // pullTokens copies global tokens; local ones stay in their datacenter. It fails if the
 // replication token may not read secrets, because tokens without their secrets are useless.
-func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
-	out, err := rpc.Call(ctx, &s.source, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: s.PrimaryReadOptions(index), Global: true})
+func (pl *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
+	out, err := rpc.Call(ctx, &pl.source, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: pl.PrimaryReadOptions(index), Global: true})
 	if err != nil {
 		return 0, err
 	}
@@ -154,16 +154,16 @@ func (s *puller) pullTokens(ctx context.Context, index uint64) (uint64, error) {
 		return 0, fault.Newf(fault.Denied,
 			"the replication token may not read the secrets of tokens: give the token in acl.tokens.replication the permission acl:write")
 	}
-	if err := s.saveUnreplicated(ctx, promotion.Token, tokenObjects(want)); err != nil {
+	if err := pl.saveUnreplicated(ctx, promotion.Token, tokenObjects(want)); err != nil {
 		return 0, err
 	}
-	_, have := s.acls().Tokens()
+	_, have := pl.acls().Tokens()
 	put, gone := diff(global(have), want, func(t *acl.Token) string { return t.AccessorID },
 		func(a, b *acl.Token) bool { return string(a.Hash) == string(b.Hash) && a.SecretID == b.SecretID })
-	put, postponed := awaitLinks(ctx, s, promotion.Token, put, func(now state.ACLs, t *acl.Token) (missing, stored bool) {
+	put, postponed := awaitLinks(ctx, pl, promotion.Token, put, func(now state.ACLs, t *acl.Token) (missing, stored bool) {
 		return hasMissingLink(now, t.Policies, t.Roles), now.Token(t.AccessorID) != nil
 	})
-	err = writeReplicas(ctx, s, put, gone, func(c *fsm.ChangeACL, put []*acl.Token, gone []string) {
+	err = writeReplicas(ctx, pl, put, gone, func(c *fsm.ChangeACL, put []*acl.Token, gone []string) {
 		c.Tokens, c.DeleteTokens = put, gone
 	})
 	return out.Index, cmp.Or(err, postponed)
@@ -180,21 +180,21 @@ var errMissingLinks = fault.Newf(fault.Unavailable,
 //
 // A token without its policies would get NXDOMAIN for every name. A new object with a missing link is therefore left out, and the error
 // is errMissingLinks. A change of a stored object is never left out, because it may take rights away (G12).
-func awaitLinks[T any](ctx context.Context, s *puller, id promotion.Kind, put []T,
+func awaitLinks[T any](ctx context.Context, pl *puller, id promotion.Kind, put []T,
 	examine func(state.ACLs, T) (missing, stored bool)) ([]T, error) {
 	ctx, cancel := context.WithTimeout(ctx, linkWait)
 	defer cancel()
 	for {
 		ws := memdb.NewWatchSet()
-		now, complete := s.Store.State().ACLs(ws), true
+		now, complete := pl.Store.State().ACLs(ws), true
 		due := backend.Keep(put, func(object T) bool {
 			missing, stored := examine(now, object)
 			complete = complete && !missing
 			return stored || !missing
 		})
 		if !complete {
-			for _, linked := range s.kindOf(id).refersTo {
-				notify.Signal(s.needed[linked])
+			for _, linked := range pl.kindOf(id).refersTo {
+				notify.Signal(pl.needed[linked])
 			}
 		}
 		switch {

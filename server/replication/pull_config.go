@@ -15,38 +15,38 @@ import (
 	"go.uber.org/zap"
 )
 
-func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) {
-	in := &rpc.ConfigListRequest{ReadOptions: s.PrimaryReadOptions(index), WithPolicies: true, WithNetworks: true, AwaitZones: s.zones != nil}
-	if s.skipped || s.partial {
+func (pl *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) {
+	in := &rpc.ConfigListRequest{ReadOptions: pl.PrimaryReadOptions(index), WithPolicies: true, WithNetworks: true, AwaitZones: pl.zones != nil}
+	if pl.skipped || pl.partial {
 		in.MaxWait = upgradeInterval
 	}
-	out, err := rpc.Call(ctx, &s.source, rpc.ConfigList, in)
+	out, err := rpc.Call(ctx, &pl.source, rpc.ConfigList, in)
 	if err != nil {
 		return 0, err
 	}
-	if out.HasZones && s.zones != nil {
-		close(s.zones)
-		s.zones = nil
+	if out.HasZones && pl.zones != nil {
+		close(pl.zones)
+		pl.zones = nil
 	}
-	if s.zones != nil && !s.deps.Zones.HasZones() {
-		if err := s.noteNoZones(ctx); err != nil {
+	if pl.zones != nil && !pl.deps.Zones.HasZones() {
+		if err := pl.noteNoZones(ctx); err != nil {
 			return 0, err
 		}
 	}
 	// Write only entries that differ, and delete those that the primary does not have.
-	_, have := s.Store.State().ConfigEntries().List(nil, "")
-	partial := s.lacksPolicies(out)
-	if partial && !s.partial {
-		s.Log.Warn("config entries come from the primary datacenter through a server of an older release, "+
-			"so the copies of traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", s.Primary()))
+	_, have := pl.Store.State().ConfigEntries().List(nil, "")
+	partial := pl.lacksPolicies(out)
+	if partial && !pl.partial {
+		pl.Log.Warn("config entries come from the primary datacenter through a server of an older release, "+
+			"so the copies of traffic policies stay as they are; upgrade the datacenters on the way", zap.String("primary", pl.Primary()))
 	}
-	s.partial = partial
+	pl.partial = partial
 	// An older server that relays the call omits these entries, so their absence does not mean that they were deleted.
 	omitted := func(e *configentry.Entry) bool {
 		return (partial && e.IsPolicy()) || (!out.WithNetworks && e.IsNetworks())
 	}
 	kept := slices.DeleteFunc(slices.Clone(have), func(e *configentry.Entry) bool { return !omitted(e) })
-	if err := s.saveUnreplicated(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
+	if err := pl.saveUnreplicated(ctx, promotion.ConfigEntry, entryObjects(append(kept, out.Entries...))); err != nil {
 		return 0, err
 	}
 	known := map[string]*configentry.Entry{}
@@ -63,19 +63,19 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 			marked.Active, e = true, &marked
 		}
 		if e.Active && !known[key].IsActive() {
-			if err := s.Store.CanWritePolicies(); err != nil {
+			if err := pl.Store.CanWritePolicies(); err != nil {
 				waiting := *e
 				waiting.Active = false
 				e, tooOld = &waiting, err
 			}
 		}
 		if e.HasThreshold() && !known[key].HasThreshold() {
-			if err := s.Store.RequireLevel(capability.Threshold); err != nil {
+			if err := pl.Store.RequireLevel(capability.Threshold); err != nil {
 				e, tooOld = e.WithoutThreshold(), err
 			}
 		}
 		if e.Everywhere() && !known[key].Everywhere() {
-			if err := s.Store.RequireLevel(capability.Continuity); err != nil {
+			if err := pl.Store.RequireLevel(capability.Continuity); err != nil {
 				e, tooOld = e.WithoutEverywhere(), err
 			}
 		}
@@ -84,13 +84,13 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 	put, gone := diff(have, want, entryKey, (*configentry.Entry).Same)
 	for _, e := range put {
 		if e.IsPolicy() {
-			if err := s.Store.CanWritePolicies(); err != nil {
+			if err := pl.Store.CanWritePolicies(); err != nil {
 				tooOld = err
 				continue
 			}
 		}
 		if e.IsNetworks() {
-			if err := s.Store.RequireLevel(capability.Continuity); err != nil {
+			if err := pl.Store.RequireLevel(capability.Continuity); err != nil {
 				tooOld = fault.Newf(fault.Conflict, "the client-networks entry is not replicated yet: %w", err)
 				continue
 			}
@@ -103,7 +103,7 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 			return 0, fault.Newf(fault.Invalid, "config entry %s/%s: %w", e.Kind, e.Name, err)
 		}
 		own.Active = e.Active
-		if err := s.writeConfigReplica(ctx, &fsm.ChangeConfig{Put: own}); err != nil {
+		if err := pl.writeConfigReplica(ctx, &fsm.ChangeConfig{Put: own}); err != nil {
 			return 0, err
 		}
 	}
@@ -112,16 +112,16 @@ func (s *puller) pullEntries(ctx context.Context, index uint64) (uint64, error) 
 		if omitted(e) {
 			continue
 		}
-		if err := s.writeConfigReplica(ctx, &fsm.ChangeConfig{Kind: e.Kind, Name: e.Name}); err != nil {
+		if err := pl.writeConfigReplica(ctx, &fsm.ChangeConfig{Kind: e.Kind, Name: e.Name}); err != nil {
 			return 0, err
 		}
 	}
-	if tooOld != nil && !s.skipped {
-		s.Log.Warn("traffic policies are not copied from the primary datacenter yet; the other config entries are, but splitters, "+
+	if tooOld != nil && !pl.skipped {
+		pl.Log.Warn("traffic policies are not copied from the primary datacenter yet; the other config entries are, but splitters, "+
 			"PrioritizeByLocality and LoadBalancer are deferred",
-			zap.String("primary", s.Primary()), zap.Error(tooOld))
+			zap.String("primary", pl.Primary()), zap.Error(tooOld))
 	}
-	s.skipped = tooOld != nil
+	pl.skipped = tooOld != nil
 	return out.Index, nil
 }
 

@@ -48,10 +48,10 @@ func allChanges(tx *memdb.Txn) []changefeed.Change {
 	var changes, instances []changefeed.Change
 	for n := range withPrefix[*catalog.Node](tx, tableNodes, primary, "") {
 		changes = append(changes, changefeed.Change{Op: changefeed.NodeSet, Node: n})
-		own := slices.Clip(slices.AppendSeq([]*catalog.Check{}, checksAt(checks, n.Name, "")))
+		nodeChecks := slices.Clip(slices.AppendSeq([]*catalog.Check{}, checksAt(checks, n.Name, "")))
 		for rows.ok && catalog.EqualFold(rows.rec.Node, n.Name) {
 			i := &catalog.Instance{Node: n, Service: rows.rec.Service, HealthySince: rows.rec.HealthySince}
-			i.Checks = slices.AppendSeq(own, checksAt(checks, n.Name, i.Service.ID))
+			i.Checks = slices.AppendSeq(nodeChecks, checksAt(checks, n.Name, i.Service.ID))
 			i.DestinationInMaintenance = destinationInMaintenance(tx, rows.rec)
 			instances = append(instances, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 			rows.next()
