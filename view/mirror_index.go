@@ -11,7 +11,7 @@ import (
 // nameIndex holds a hash of every name in a datacenter, so that lookups of nonexistent names can
 // be answered locally. The receiver fills it from a subscription of KindIndex. It may be missing, and is not used for DNS zones.
 //
-// Whoever changes hashes, absent or dropped calls publish before releasing the mirror's mu. That lock guards all fields except
+// A change of hashes, absent or dropped needs a publish before the mirror's mu is released. That lock guards all fields except
 // published, version and the contents of hashes, which the DNS fast path reads.
 type nameIndex struct {
 	entry     *entry
