@@ -75,11 +75,12 @@ func (d *Daemon) permitLeaf(ctx context.Context, service, token string) (verifie
 // meshTLS returns tlsConfig(s) extended to present and verify auto_encrypt certificates.
 func (d *Daemon) meshTLS(s *configs.Settings) tlsx.Config {
 	cfg := tlsConfig(s)
-	cfg.Mesh.Issued = func(c *x509.Certificate) bool {
+	cfg.AutoEncrypt.Authority = "the mesh's authority"
+	cfg.AutoEncrypt.Issued = func(c *x509.Certificate) bool {
 		id, err := ca.IDOf(c)
 		return err == nil && strings.HasSuffix(id.TrustDomain, ca.TrustSuffix)
 	}
-	cfg.Mesh.Certificate = func() *tls.Certificate {
+	cfg.AutoEncrypt.Certificate = func() *tls.Certificate {
 		if d.identityOpen.Load() {
 			if l := d.leaves.Agent(); l != nil {
 				return l.TLS
@@ -88,7 +89,7 @@ func (d *Daemon) meshTLS(s *configs.Settings) tlsx.Config {
 		return nil
 	}
 	if s.AutoEncrypt.AllowTLS {
-		cfg.Mesh.VerifyAgent = func(chain []*x509.Certificate, now time.Time) error {
+		cfg.AutoEncrypt.VerifyAgent = func(chain []*x509.Certificate, now time.Time) error {
 			if !d.identityOpen.Load() {
 				return errStarting
 			}

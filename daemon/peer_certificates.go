@@ -10,7 +10,7 @@ import (
 // It omits enrolment and auto_encrypt certificates, which are renewed while their connections stay open.
 func (d *Daemon) expiringPeers() map[string]string {
 	const notice, limit = 30 * 24 * time.Hour, 20
-	peers, fromMesh := map[string]string{}, d.meshTLS(d.settings).Mesh.Issued
+	peers, fromMesh := map[string]string{}, d.meshTLS(d.settings).AutoEncrypt.Issued
 	for addr, chain := range d.tls.InternalRPC.PeerChains() {
 		if leaf := chain[0]; len(peers) < limit && time.Until(leaf.NotAfter) < notice && !trust.IsEnrolled(chain) && !fromMesh(leaf) {
 			peers[addr] = leaf.NotAfter.UTC().Format(time.DateOnly)

@@ -20,7 +20,7 @@ type Config struct {
 	HTTPS       Part
 	GRPC        Part
 
-	Mesh Mesh
+	AutoEncrypt AutoEncrypt
 }
 
 // Part is one protocol's section of the tls block, merged with tls.defaults.
@@ -29,7 +29,7 @@ type Part struct {
 	CAPath   string // directory of additional CA certificates
 	CertFile string // certificate, followed by any intermediates
 	KeyFile  string // private key for CertFile
-	// UseAutoCert prefers Mesh.Certificate over CertFile.
+	// UseAutoCert prefers AutoEncrypt.Certificate over CertFile.
 	UseAutoCert bool
 
 	MinVersion   string // TLSv1_0 to TLSv1_3; defaults to TLSv1_2

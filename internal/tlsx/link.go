@@ -5,8 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"slices"
-	"strings"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -31,8 +29,8 @@ func (d *Protocol) RequireLink(cs tls.ConnectionState, datacenter string, incomi
 }
 
 func (cur *current) verifyLink(cs tls.ConnectionState, datacenter string, incoming bool, now time.Time) error {
-	if cur.ofMesh(cs) {
-		return errMeshServer
+	if cur.isAutoCert(cs) {
+		return cur.errAutoServer()
 	}
 	name, usage, whose := cur.cfg.serverName(datacenter), x509.ExtKeyUsageServerAuth, "the hub's"
 	if incoming {
@@ -51,12 +49,4 @@ func (cur *current) verifyLink(cs tls.ConnectionState, datacenter string, incomi
 			whose, day(invalid.Cert.NotBefore), day(invalid.Cert.NotAfter))
 	}
 	return cmp.Or(err, cur.permitChains(chains, true))
-}
-
-// IsServer reports whether the peer of an outgoing connection presented a certificate for server.*.DOMAIN. It does not verify the
-// certificate, so use it only to choose an error message.
-func (d *Protocol) IsServer(cs tls.ConnectionState) bool {
-	return len(cs.PeerCertificates) > 0 && slices.ContainsFunc(cs.PeerCertificates[0].DNSNames, func(name string) bool {
-		return strings.HasPrefix(name, "server.") && strings.HasSuffix(name, "."+d.load().cfg.Domain)
-	})
 }

@@ -153,7 +153,7 @@ func (d *Protocol) Server(protocols ...string) *tls.Config {
 				// A resumed session would skip verification against reloaded settings.
 				SessionTicketsDisabled: true,
 			}
-			autoEncrypt := d.kind.anyName && l.cfg.Mesh.VerifyAgent != nil
+			autoEncrypt := d.kind.anyName && l.cfg.AutoEncrypt.VerifyAgent != nil
 			switch {
 			case d.kind.anyName && l.cfg.Server && slices.Contains(hello.SupportedProtos, LinkProtocol):
 				c.NextProtos, c.ClientAuth, c.ClientCAs = []string{LinkProtocol}, tls.RequestClientCert, nil
@@ -238,16 +238,16 @@ func (d *Protocol) RequireServer(cs tls.ConnectionState) error {
 }
 
 func (cur *current) verifyServer(cs tls.ConnectionState, now time.Time) error {
-	if cur.ofMesh(cs) {
-		return errMeshServer
+	if cur.isAutoCert(cs) {
+		return cur.errAutoServer()
 	}
 	return cur.verify(raw(cs), cur.cfg.serverName(cur.cfg.Datacenter), x509.ExtKeyUsageClientAuth, now)
 }
 
 // verifyDialed checks the peer of an outgoing connection.
 func (cur *current) verifyDialed(k kind, cs tls.ConnectionState, name string, now time.Time) error {
-	if k.anyName && cur.ofMesh(cs) {
-		return errMeshServer
+	if k.anyName && cur.isAutoCert(cs) {
+		return cur.errAutoServer()
 	}
 	if k.anyName && !cur.part.VerifyServerHostname {
 		name = ""

@@ -75,9 +75,6 @@ func (s *Links) handshake(c *tls.Conn) (Peer, error) {
 	}
 	state := c.ConnectionState()
 	if state.NegotiatedProtocol != tlsx.LinkProtocol {
-		if s.deps.TLS.IsServer(state) { // only servers of release 0.2.0 or older
-			return Peer{}, refused("that server accepts no links: upgrade it to release 0.3.0 or later")
-		}
 		return Peer{}, refused("the other end is not one of our servers: %s", foreign)
 	}
 	err := writeHello(c, hello{Peer: s.cfg.Self, Process: s.process})

@@ -251,11 +251,11 @@ func TestBadLinks(t *testing.T) {
 			l.serve(other, func(c net.Conn) { _, _ = io.Copy(io.Discard, tls.Server(c, unaware(cfg))) })
 			return spec{hubs: []string{other}}
 		}, "names the server port", ""},
-		"earlier release": {func(l *lab) spec {
+		"server without links": {func(l *lab) spec {
 			cfg := l.settings(spec{dc: "hub"}).Server()
 			l.serve(other, func(c net.Conn) { _, _ = io.Copy(io.Discard, tls.Server(c, unaware(cfg))) })
 			return spec{hubs: []string{other}}
-		}, "upgrade it to release 0.3.0", ""},
+		}, "not one of our servers", ""},
 		"mute server": {func(l *lab) spec {
 			l.serve(other, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
 			return spec{hubs: []string{other}}

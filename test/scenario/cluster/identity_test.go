@@ -198,7 +198,7 @@ func TestAutoEncrypt(t *testing.T) {
 		muxWith := func(cert *tls.Certificate) *wire.Mux {
 			secure, err := tlsx.New(tlsx.Config{
 				Datacenter: "dc1", Domain: "consul", InternalRPC: tlsx.Part{CAFile: caFile, VerifyServerHostname: true, UseAutoCert: true},
-				Mesh: tlsx.Mesh{Certificate: func() *tls.Certificate { return cert }},
+				AutoEncrypt: tlsx.AutoEncrypt{Certificate: func() *tls.Certificate { return cert }},
 			})
 			c.Must(err)
 			mux, err := wire.New(wire.DefaultConfig(), stubs.Wire(wire.Deps{Network: c.Net.Host("10.9.0.1"), TLS: secure.InternalRPC}))

@@ -13,22 +13,23 @@ import (
 // connection needs no client certificate, so it must be used for nothing else.
 const EnrollProtocol = "consul-enroll"
 
-// Mesh connects the settings to the certificate authority of the service mesh. All fields are
-// optional.
-type Mesh struct {
+// AutoEncrypt describes a second certificate authority, which certifies only client agents. All fields are optional.
+type AutoEncrypt struct {
+	// Authority names the authority in errors.
+	Authority string
 	// Certificate returns the agent's certificate for Part.UseAutoCert, or nil.
 	Certificate func() *tls.Certificate
-	// Issued reports whether a certificate carries a mesh identity. Internal RPC never verifies a mesh certificate against ca_file,
-	// even though that file may contain the mesh's root.
+	// Issued reports whether a certificate claims to come from the authority. Internal RPC never verifies such a certificate against
+	// ca_file, even though that file may contain the authority's root.
 	Issued func(*x509.Certificate) bool
-	// VerifyAgent verifies a client's mesh certificate. If it is nil, all mesh certificates are
+	// VerifyAgent verifies such a certificate. If it is nil, all of them are
 	// rejected and EnrollProtocol is disabled.
 	VerifyAgent func(chain []*x509.Certificate, now time.Time) error
 }
 
 // own returns the certificate that this agent presents, or nil.
 func (cur *current) own() *tls.Certificate {
-	if get := cur.cfg.Mesh.Certificate; get != nil && cur.part.UseAutoCert {
+	if get := cur.cfg.AutoEncrypt.Certificate; get != nil && cur.part.UseAutoCert {
 		if c := get(); c != nil {
 			return c
 		}
@@ -36,31 +37,33 @@ func (cur *current) own() *tls.Certificate {
 	return cur.cert
 }
 
-// ofMesh reports whether the peer presented a mesh certificate.
-func (cur *current) ofMesh(cs tls.ConnectionState) bool {
-	return cur.cfg.Mesh.Issued != nil && len(cs.PeerCertificates) > 0 && cur.cfg.Mesh.Issued(cs.PeerCertificates[0])
+// isAutoCert reports whether the peer presented a certificate of the AutoEncrypt authority.
+func (cur *current) isAutoCert(cs tls.ConnectionState) bool {
+	return cur.cfg.AutoEncrypt.Issued != nil && len(cs.PeerCertificates) > 0 && cur.cfg.AutoEncrypt.Issued(cs.PeerCertificates[0])
 }
 
-var errMeshServer = fault.Newf(fault.Denied,
-	"the certificate comes from the mesh's authority, which cannot certify servers: create one with \"consul tls cert create -server\"")
+func (cur *current) errAutoServer() error {
+	return fault.Newf(fault.Denied, `the certificate comes from %s, which cannot certify servers: `+
+		`create one with "consul tls cert create -server"`, cur.cfg.AutoEncrypt.Authority)
+}
 
 // verifyClient checks the peer of an incoming connection under verify_incoming.
 func (cur *current) verifyClient(k kind, cs tls.ConnectionState, now time.Time) error {
 	switch {
-	case !k.anyName || !cur.ofMesh(cs):
+	case !k.anyName || !cur.isAutoCert(cs):
 		return cur.verify(raw(cs), "", x509.ExtKeyUsageClientAuth, now)
-	case cur.cfg.Mesh.VerifyAgent == nil:
+	case cur.cfg.AutoEncrypt.VerifyAgent == nil:
 		return fault.Newf(fault.Denied,
-			"the certificate comes from the mesh's authority, which this server accepts only with auto_encrypt.allow_tls: "+
-				"set that, or give the agent a certificate of the CA in ca_file")
+			"the certificate comes from %s, which this server accepts only with auto_encrypt.allow_tls: "+
+				"set that, or give the agent a certificate of the CA in ca_file", cur.cfg.AutoEncrypt.Authority)
 	}
-	return fault.With(fault.Denied, cur.cfg.Mesh.VerifyAgent(cs.PeerCertificates, now))
+	return fault.With(fault.Denied, cur.cfg.AutoEncrypt.VerifyAgent(cs.PeerCertificates, now))
 }
 
 // requireAgent configures c, for the server port, to require a certificate that verifyClient accepts.
 func (cur *current) requireAgent(c *tls.Config, k kind) {
 	c.ClientAuth = tls.RequireAndVerifyClientCert // in this mode the TLS alert tells the peer the reason
-	if cur.cfg.Mesh.VerifyAgent != nil {
+	if cur.cfg.AutoEncrypt.VerifyAgent != nil {
 		c.ClientAuth, c.ClientCAs = tls.RequireAnyClientCert, nil
 	}
 	c.VerifyPeerCertificate = func(chain [][]byte, verified [][]*x509.Certificate) error {
@@ -69,7 +72,7 @@ func (cur *current) requireAgent(c *tls.Config, k kind) {
 			return err
 		}
 		cs := tls.ConnectionState{PeerCertificates: certs}
-		if len(verified) > 0 && !cur.ofMesh(cs) {
+		if len(verified) > 0 && !cur.isAutoCert(cs) {
 			return cur.permitChains(verified, false)
 		}
 		return cur.verifyClient(k, cs, time.Now())
