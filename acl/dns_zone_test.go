@@ -76,10 +76,3 @@ func TestBuiltinPoliciesImplyZones(t *testing.T) {
 		}
 	}
 }
-
-func TestPortablePolicyHasNoZoneRules(t *testing.T) {
-	p := (&acl.Policy{Rules: "dns_zone \"a\" { policy = \"read\" }\nkey \"k\" { policy = \"write\" }"}).Portable()
-	if strings.Contains(p.Rules, "dns_zone") || !acl.NewAuthorizer(rules(t, p.Rules), acl.Options{}).Allowed(acl.Key, "k", acl.Write) {
-		t.Error(p.Rules)
-	}
-}

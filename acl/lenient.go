@@ -1,7 +1,6 @@
 package acl
 
 import (
-	"encoding/json"
 	"reflect"
 	"regexp"
 	"slices"
@@ -125,36 +124,4 @@ func items(n *hclconf.Node) []*hclconf.Node {
 func objectWith(f hclconf.Field, value *hclconf.Node) *hclconf.Node {
 	f.Value = value
 	return &hclconf.Node{Kind: hclconf.Object, Fields: []hclconf.Field{f}, Range: f.KeyRange}
-}
-
-// Portable returns a version of p that release 0.2.0 can parse: either p itself, or a copy with equivalent rules in the documented
-// syntax. The copy omits dns_zone rules.
-func (p *Policy) Portable() *Policy {
-	r, err := Parse(p.Rules)
-	if err != nil || (!r.Lenient && !r.HasZones()) {
-		return p
-	}
-	doc := map[string]any{}
-	blocks := func(key string, res Resource, rules, intentions map[string]Access) {
-		all := map[string]map[string]string{}
-		for name, a := range rules {
-			all[name] = map[string]string{"policy": a.String()}
-			if res == Service {
-				all[name]["intentions"] = intentions[name].String()
-			}
-		}
-		doc[key] = all
-	}
-	for res := range resources {
-		if !res.named() {
-			doc[res.String()] = r.global[res].String()
-		} else if res != Intention && res != DNSZone {
-			blocks(res.String(), res, r.names[res].exact, r.names[Intention].exact)
-			blocks(res.String()+"_prefix", res, r.names[res].prefix, r.names[Intention].prefix)
-		}
-	}
-	text, _ := json.Marshal(doc) // cannot fail: doc has only maps and strings
-	out := *p
-	out.Rules = string(text)
-	return &out
 }

@@ -36,10 +36,8 @@ func TestRulesThatConsulAccepts(t *testing.T) {
 		if warnings := fmt.Sprint(got.Warnings); !got.Lenient || !strings.Contains(warnings, c.warning) || (c.warning == "" && warnings != "[]") {
 			t.Errorf("%s: lenient %v, warnings %s", c.text, got.Lenient, warnings)
 		}
-		for _, text := range []string{c.means, (&Policy{Rules: c.text}).Portable().Rules} {
-			if want, err := Parse(text); err != nil || want.Lenient || !reflect.DeepEqual(Merge(got), Merge(want)) {
-				t.Errorf("%s does not mean %s: %v", c.text, text, err)
-			}
+		if want, err := Parse(c.means); err != nil || want.Lenient || !reflect.DeepEqual(Merge(got), Merge(want)) {
+			t.Errorf("%s does not mean %s: %v", c.text, c.means, err)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 		BackupBefore: d.backups.Before,
 		RoundTrips:   d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember, Deregistered: d.askToSync,
 		NodeRenamed: d.pools.NotifyLeader,
-		Store:       d.store, Pools: d.pools, Outdated: d.pools.Outdated, Disconnected: connections.Disconnected,
+		Store:       d.store, Pools: d.pools, Disconnected: connections.Disconnected,
 		RefusedAgents: func() []string { return d.views.feed.RefusedAgents() }, DeadRecursors: d.deadRecursors, Twins: d.pools.Twins,
 		FullSteeredPorts: d.pools.FullSteeredPorts,
 		Datacenters:      d.pools, FollowedFeed: d.views.followed.Feed, Log: log, Primary: primary, RemoteServers: d.remoteServers,

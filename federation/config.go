@@ -25,11 +25,8 @@ type Server struct {
 	Level      capability.Level // capability level from the server's gossip tags; 0 if unknown
 	Indirect   bool             // a remote server that is reachable only over a connection forwarded by a hub
 	Spoke      bool             // a remote server that has dialed a link to this datacenter, and uses it as its hub
-	// Contested is true if two clusters claim the name of the server's datacenter. A relay that runs release 0.2.0 may be connected
-	// to the wrong cluster.
-	Contested  bool
-	Handshakes bool   // a remote server that supports the cluster handshake of package wire
-	Cluster    string // the raft cluster to expect in the handshake; "" accepts any
+	Handshakes bool             // a remote server that supports the cluster handshake of package wire
+	Cluster    string           // the raft cluster to expect in the handshake; "" accepts any
 }
 
 // Local is the server in this process.

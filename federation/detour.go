@@ -36,18 +36,19 @@ func (r *Router) sessionOver(ctx context.Context, dc string, routes []route) (vi
 		if s, err = r.openSession(w.onward(ctx), w); err == nil {
 			return s, nil
 		}
-		wider, ok := w.widened()
-		if !ok || !errors.Is(err, view.ErrRelayed) {
+		if !errors.Is(err, view.ErrRelayed) {
 			continue
 		}
-		if wider.limit.Lossy {
+		if w.limit.Relays+1 >= maxRelays {
 			r.relayHistory.markUnfit(dc)
+			continue
 		}
-		at := slices.IndexFunc(routes, func(later route) bool { return later.stage > wider.stage })
+		w.limit.Relays, w.stage = w.limit.Relays+1, stageChain
+		at := slices.IndexFunc(routes, func(later route) bool { return later.stage > w.stage })
 		if at < 0 {
 			at = len(routes)
 		}
-		routes = slices.Insert(routes, at, wider)
+		routes = slices.Insert(routes, at, w)
 	}
 	return nil, err
 }

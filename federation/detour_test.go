@@ -10,13 +10,13 @@ import (
 	"consul.internal/model/capability"
 )
 
-func TestOldRelaysComeLast(t *testing.T) {
+func TestUnsupportedServersAreNoRelays(t *testing.T) {
 	r, err := New(Config{Datacenter: "dc1"}, Deps{Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	const old, recent = 3, capability.Federation
+	const old, recent = capability.Continuity, capability.Threshold
 	r.SetServers([]Server{
 		{ID: "own", Datacenter: "dc1", Level: recent},
 		{ID: "target", Datacenter: "dc2", Level: recent},
@@ -30,7 +30,7 @@ func TestOldRelaysComeLast(t *testing.T) {
 	for _, w := range routes {
 		ids = append(ids, w.server.ID)
 	}
-	if got := strings.Join(ids, " "); got != "far own old1" {
+	if got := strings.Join(ids, " "); got != "far own" {
 		t.Errorf("the relays are %s", got)
 	}
 }

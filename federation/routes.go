@@ -47,11 +47,9 @@ type route struct {
 type stage uint8
 
 const (
-	stageNear       stage = iota // servers of the target datacenter, and relays directly connected to it
-	stageChain                   // relays that get the names from other relays
-	stageLossy                   // relays of release 0.2.0, which drop drains and traffic policies
-	stageLossyChain              // relays that get the names through a relay of release 0.2.0
-	stageDoubtful                // forwarded connections, and servers that have failed
+	stageNear     stage = iota // servers of the target datacenter, and relays directly connected to it
+	stageChain                 // relays that get the names from other relays
+	stageDoubtful              // forwarded connections, and servers that have failed
 )
 
 // routes lists the ways to reach dc, in order of preference: its responsive servers, relays, its servers behind a hub, its
@@ -91,7 +89,7 @@ func (r *Router) routes(dc string, hop int) ([]route, error) {
 }
 
 // relayRoutes lists candidate relays for dc: the last one that worked, then remote servers by distance, then local servers.
-// Servers that run release 0.2.0 come last, because they drop data that they do not support. Relays that recently failed to
+// Servers of unsupported releases are omitted, because they drop data that they do not know. Relays that recently failed to
 // reach dc are returned separately.
 func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	last, barred := r.relayHistory.state(dc)
@@ -102,16 +100,15 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	r.mu.Unlock()
 	for _, set := range sets {
 		alive, _ := set.split()
-		slices.SortStableFunc(alive, func(a, b Server) int { return cmp.Compare(a.relayStage(), b.relayStage()) })
-		for i, sv := range alive {
+		for i, sv := range slices.DeleteFunc(alive, Server.isUnsupported) {
 			switch {
-			case sv.Spoke, r.ofOtherBranch(sv), target != nil && target.trust(sv).Err() != nil:
+			case sv.Spoke, r.ofOtherBranch(sv):
 			case barred[sv.ID]:
 				failed = append(failed, route{server: sv, set: set, relay: true, stage: stageDoubtful})
 			// Two relays per datacenter suffice, since its servers have the same connectivity. A hub is the exception, because each
 			// of its servers has different links.
 			case i < 2 || sv.ID == last || behindHub:
-				out = append(out, route{server: sv, set: set, relay: true, stage: sv.relayStage()})
+				out = append(out, route{server: sv, set: set, relay: true})
 			}
 		}
 	}
@@ -124,30 +121,8 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 		}
 		return 1 << 62
 	}
-	slices.SortStableFunc(out, func(a, b route) int { return cmp.Or(cmp.Compare(a.stage, b.stage), cmp.Compare(rank(a), rank(b))) })
+	slices.SortStableFunc(out, func(a, b route) int { return cmp.Compare(rank(a), rank(b)) })
 	return out, failed
-}
-
-// relayStage returns the stage at which sv is first tried as a relay.
-func (sv Server) relayStage() stage {
-	if sv.isOld() {
-		return stageLossy
-	}
-	return stageNear
-}
-
-// widened returns the route with its limit on further relays relaxed by one step. Each step allows one more relay. The last step
-// also allows lossy relays, which run release 0.2.0. widened reports false if no step is left.
-func (w route) widened() (route, bool) {
-	switch {
-	case w.limit.Relays+1 < maxRelays:
-		w.limit.Relays, w.stage = w.limit.Relays+1, stageChain
-	case !w.limit.Lossy:
-		w.limit.Lossy, w.stage = true, stageLossyChain
-	default:
-		return w, false
-	}
-	return w, true
 }
 
 // nextHop returns the hop count to send to w's server. For a server of the target datacenter the count stays below remote.MaxHop,

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"consul.internal/model/capability"
 )
 
 // serverSet holds a datacenter's servers in order of preference. The initial order is random.
@@ -20,8 +18,6 @@ type serverSet struct {
 
 	mu     sync.Mutex
 	order  []Server
-	calm   context.Context // canceled while a second cluster claims the datacenter's name
-	unrest context.CancelFunc
 	began  time.Time            // when the first server became known
 	feeds  map[string]int       // number of open subscriptions, by node ID
 	failed map[string]time.Time // time of the last failure, by node ID
@@ -34,24 +30,8 @@ const settled = 5 * time.Second
 func newServerSet(away bool) *serverSet {
 	s := &serverSet{remote: away, failed: map[string]time.Time{}, feeds: map[string]int{}}
 	s.life, s.end = context.WithCancel(context.Background())
-	s.calm, s.unrest = context.WithCancel(s.life)
 	return s
 }
-
-// trust returns a context that is canceled when server sv may no longer relay for the set's datacenter. If a second cluster
-// claims the datacenter's name, relays that run release 0.2.0 are ruled out, because they may be connected to the wrong cluster.
-func (s *serverSet) trust(sv Server) context.Context {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !sv.isOld() {
-		return s.life
-	}
-	return s.calm
-}
-
-// isOld reports whether a server runs release 0.2.0 or earlier, or ran it when it was last seen. A file that release 0.3.0 or 0.4.0 has
-// saved may list such a server.
-func (sv Server) isOld() bool { return !sv.Handshakes && sv.Level < capability.Federation }
 
 // replacedBy reports whether the set's raft cluster is known and none of the given servers belongs to it.
 func (s *serverSet) replacedBy(servers []Server) bool {
@@ -113,11 +93,6 @@ func (s *serverSet) set(servers []Server) (fresh []Server) {
 		slices.SortStableFunc(order, func(a, b Server) int { return cmp.Compare(distance(a), distance(b)) })
 	}
 	s.order = order
-	if slices.ContainsFunc(order, func(sv Server) bool { return sv.Contested }) {
-		s.unrest()
-	} else if s.calm.Err() != nil {
-		s.calm, s.unrest = context.WithCancel(s.life)
-	}
 	return fresh
 }
 

@@ -25,7 +25,7 @@ func TestUnansweredSession(t *testing.T) {
 			c.client.SetServers([]federation.Server{{ID: "id-0", Name: "s0", Addr: addr(0) + ":8300", Datacenter: "dc1", Level: level}})
 			return c.client
 		}
-		for _, level := range []capability.Level{0, capability.Outage, capability.Latest} {
+		for _, level := range []capability.Level{0, capability.Threshold, capability.Latest} {
 			if _, err := at(level).Session(t.Context(), "dc1"); !errors.Is(err, push.ErrUnanswered) {
 				t.Errorf("a server of level %d: %v, want the error of push", level, err)
 			}
@@ -38,7 +38,7 @@ func TestUnansweredSession(t *testing.T) {
 	})
 }
 
-const upgradeAdvice = "upgrade the server"
+const upgradeAdvice = "to 0.6.0 first"
 
 func TestUnsupportedServerIsLoggedOnce(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)

@@ -89,11 +89,11 @@ func (w route) onward(ctx context.Context) context.Context {
 // connect opens a stream or a session at one server by calling dial. It gives up after firstTry.
 func connect[S io.Closer](ctx context.Context, r *Router, w route, dial func(context.Context) (S, error)) (S, *link, error) {
 	life, cancel := context.WithCancelCause(ctx)
-	trust := w.set.life
+	cluster := w.set.life
 	if target := r.serversOf(rpc.DatacenterFrom(ctx)); w.relay && target != nil {
-		trust = target.trust(w.server)
+		cluster = target.life
 	}
-	unwatch := context.AfterFunc(trust, func() { cancel(errReplaced) })
+	unwatch := context.AfterFunc(cluster, func() { cancel(errReplaced) })
 	context.AfterFunc(life, func() { unwatch() })
 	began := time.Now()
 	late := time.AfterFunc(firstTry, func() { cancel(errTooLate) })

@@ -1,13 +1,12 @@
 package federation
 
 import (
-	"consul.internal/model/capability"
 	"consul.internal/rpc/push"
 	"go.uber.org/zap"
 )
 
 // isUnsupported reports whether gossip shows the server to be more than two releases behind.
-func (sv Server) isUnsupported() bool { return sv.Level != 0 && sv.Level <= capability.Mesh }
+func (sv Server) isUnsupported() bool { return sv.Level.IsUnsupported() }
 
 // warnUnsupported logs one warning for each server that runs an unsupported release. The problem would otherwise go unnoticed:
 // failed sessions are logged only at debug level, and servers of the same datacenter need no sessions with each other. The caller

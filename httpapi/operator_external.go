@@ -1,20 +1,15 @@
 package httpapi
 
 import (
-	"errors"
 	"net/http"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
 
 // externalChecks serves GET /v1/operator/external-checks.
 func (s operatorAPI) externalChecks(_ http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.ExternalStatus, &rpc.ExternalStatusRequest{Target: edge.Target(r)})
-	if errors.Is(err, fault.NotFound) {
-		return nil, edge.Failed(http.StatusNotFound, "the leader is too old for external checks: upgrade the servers to release 0.3.0")
-	}
 	if err != nil {
 		return nil, err
 	}

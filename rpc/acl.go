@@ -52,8 +52,7 @@ type ACLResolveRequest struct {
 	Target
 	// FromRemote is set if the request comes from a remote datacenter, where local tokens are not valid.
 	FromRemote bool `cbor:"Abroad"` // the name that earlier releases send
-	// Verbatim asks for the policies as they are stored. A caller that does not set it, such as release 0.2.0, gets them converted
-	// by acl.Policy.Portable.
+	// Verbatim must be set. Servers up to 0.6.0 otherwise rewrite the policies, and omit their dns_zone rules.
 	Verbatim bool `cbor:",omitempty"`
 }
 

@@ -75,10 +75,9 @@ type ConfigGetRequest struct {
 type ConfigListRequest struct {
 	ReadOptions
 	Kind string
-	// WithPolicies includes traffic policies if Kind is empty. It is opt-in because a traffic policy would stop the replication of
-	// release 0.2.0.
+	// WithPolicies and WithNetworks must be set if Kind is empty. Servers up to 0.6.0 otherwise omit the traffic policies and the
+	// client networks.
 	WithPolicies bool `cbor:",omitempty"`
-	// WithNetworks is like WithPolicies for the client-networks entry, which would stop the replication of release 0.3.0.
 	WithNetworks bool `cbor:",omitempty"`
 	// AwaitZones asks for HasZones in the reply, and makes a blocking query return as soon as any DNS zone exists.
 	AwaitZones bool `cbor:",omitempty"`
@@ -89,8 +88,7 @@ type ConfigEntriesReply struct {
 	ReadMeta
 	Entries  []*configentry.Entry
 	HasZones bool `cbor:",omitempty"` // a DNS zone exists; reported only with AwaitZones
-	// WithPolicies echoes the request's WithPolicies. If a server that runs release 0.2.0 forwards the call, it drops the field from
-	// both request and reply.
+	// WithPolicies and WithNetworks echo the request. A secondary takes the list for complete only if both are set.
 	WithPolicies bool `cbor:",omitempty"`
-	WithNetworks bool `cbor:",omitempty"` // likewise; a server of release 0.3.0 drops it
+	WithNetworks bool `cbor:",omitempty"`
 }

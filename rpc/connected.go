@@ -23,9 +23,8 @@ type ConnectedRequest struct {
 
 // ConnectedReply describes the push sessions at one server.
 type ConnectedReply struct {
-	Nodes   []string // case-folded node names, in any order
-	Unnamed int      // number of sessions without a node name; only servers before 0.5.0 accept and report them
-	Faults  DNSFaults
+	Nodes  []string // case-folded node names, in any order
+	Faults DNSFaults
 }
 
 // DNSFaults describes the DNS failures that the servers know of on machines other than the caller's.

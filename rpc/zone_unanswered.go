@@ -29,7 +29,7 @@ const (
 	LacksZone    Lack = "dns_zone:read"
 	LacksService Lack = "service:read" // needed when a zone is forwarded to a service
 	LacksToken   Lack = "token"        // the anonymous token gets forwarded zones only if it may read a service
-	LacksRelease Lack = "release"      // a client agent of 0.3.0 gets no forwarded zones
+	LacksRelease Lack = "release"      // only servers up to 0.6.0 report it, for client agents of 0.3.0
 )
 
 // ZoneCause is a reason why an agent might not answer queries for a DNS zone.

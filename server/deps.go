@@ -9,7 +9,6 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/model/backup"
-	"consul.internal/model/capability"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
@@ -75,8 +74,6 @@ type Deps struct {
 	DeadRecursors func(context.Context) []string
 	// Disconnected returns the live client agents that have no push session with any server. Only the leader tracks them.
 	Disconnected func() []rpc.DisconnectedAgent
-	// Outdated returns the client agents and the remote datacenters whose release does not support a capability level.
-	Outdated func(level capability.Level) (agents, datacenters []string)
 	// RemoteServers returns the servers of the other datacenters.
 	RemoteServers func() []backend.RemoteServer
 	// TransfersDomain reports whether dns_config.transfer lets secondary name servers transfer the agent's domain.

@@ -99,12 +99,12 @@ func (s *Server) localOverview() *condition.Overview {
 		out.Links = append(out.Links, condition.ServerLink{Link: l, LocalServer: out.Server})
 		problems = append(problems, linkProblems(l)...)
 	}
-	estimates := s.deps.RoundTrips()
+	estimates, remote := s.deps.RoundTrips(), s.RemoteDatacenters()
 	for _, name := range s.federated() {
 		mirror := s.deps.Mirror(name)
 		out.Datacenters = append(out.Datacenters, remoteStatus(name, mirror, links, estimates[name]))
 		problems = append(problems, tokenProblems(name, mirror)...)
-		problems = append(problems, s.lossProblems(name, mirror)...)
+		problems = append(problems, releaseProblems(name, remote[name])...)
 		problems = append(problems, olderDataProblems(name, mirror)...)
 	}
 	for _, p := range problems {

@@ -146,27 +146,21 @@ func TestOverviewNamesOlderData(t *testing.T) {
 	})
 }
 
-// site000 runs release 0.2.0, and relays the names of site001, which does not.
-func TestLossyRelayIsNamed(t *testing.T) {
+func TestUnsupportedDatacenterIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := servertest.OpenWith(t, func(d *server.Deps) {
 			new(knownSites).attach(2, d)
-			d.Mirror = func(string) view.MirrorStatus {
-				return view.MirrorStatus{Heard: true, Connected: true, Lossy: true, Via: view.Via{Server: "old", Datacenter: "site000"}}
-			}
 			d.RemoteServers = func() []backend.RemoteServer {
-				return []backend.RemoteServer{{Datacenter: "site000", Level: 3}, {Datacenter: "site001", Level: capability.Federation}}
+				return []backend.RemoteServer{
+					{Name: "four", Datacenter: "site000", Level: capability.Continuity},
+					{Name: "five", Datacenter: "site001", Level: capability.Threshold}, {Name: "unknown", Datacenter: "site001"},
+				}
 			}
-			d.Outdated = func(capability.Level) (agents, datacenters []string) { return nil, []string{"site000"} }
 		})
 		problems := servertest.Do(t, s, rpc.FederationOverview, &rpc.FederationOverviewRequest{Local: true}).Problems
-		const want = "site001: changes of its drains and traffic policies do not arrive here, and those that were learned earlier " +
-			"may stay in effect, because its names come through server old of site000"
+		const want = "site000: servers there (four) run an unsupported release"
 		if len(problems) != 1 || !strings.HasPrefix(problems[0].String(), want) {
-			t.Errorf("problems: %v", problems)
-		}
-		if warnings := fmt.Sprint(servertest.Do(t, s, rpc.DrainStart, servertest.DrainOfZone("")).Warnings); !strings.Contains(warnings, "its only relay") {
-			t.Errorf("warnings: %s", warnings)
+			t.Errorf("got the problems %v, want only %q", problems, want)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"consul.internal/internal/shell"
+	"consul.internal/internal/version"
 	"consul.internal/model/condition"
 	"consul.internal/server/backend"
 	"consul.internal/view"
@@ -53,19 +54,6 @@ func tokenProblems(dc string, m view.MirrorStatus) []condition.FederationProblem
 		return nil
 	}
 	return []condition.FederationProblem{{Code: condition.RemoteNamesRefused.Code, Datacenter: dc, Text: text}}
-}
-
-// lossProblems returns a problem if a relay that runs release 0.2.0 drops the drains and traffic policies of a remote datacenter.
-func (s *Server) lossProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
-	if !m.Lossy || slices.ContainsFunc(s.RemoteDatacenters()[dc], backend.RemoteServer.LacksPromotions) {
-		// Either nothing is dropped, or dc is itself too old to have drains and traffic policies.
-		return nil
-	}
-	return []condition.FederationProblem{{Code: condition.FederationOther.Code, Datacenter: dc, Text: fmt.Sprintf(
-		"changes of its drains and traffic policies do not arrive here, and those that were learned earlier may stay in effect, "+
-			"because its names come through server %s of %s, which drops them or gets them from a server that does: "+
-			"upgrade the servers of release 0.2.0, or open another path to %s",
-		m.Via.Server, m.Via.Datacenter, dc)}}
 }
 
 // olderDataProblems returns a problem if a remote datacenter has come back with older data than this server has already seen.
@@ -123,4 +111,21 @@ func sortLinks(links []condition.ServerLink) {
 	slices.SortFunc(links, func(a, b condition.ServerLink) int {
 		return cmp.Or(cmp.Compare(a.LocalServer, b.LocalServer), cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Address, b.Address))
 	})
+}
+
+// releaseProblems returns a problem if servers of a remote datacenter run an unsupported release.
+func releaseProblems(dc string, servers []backend.RemoteServer) []condition.FederationProblem {
+	var old []string
+	for _, sv := range servers {
+		if sv.Level.IsUnsupported() && !sv.Failed {
+			old = append(old, sv.Name)
+		}
+	}
+	if len(old) == 0 {
+		return nil
+	}
+	slices.Sort(old)
+	return []condition.FederationProblem{{Code: condition.FederationOther.Code, Datacenter: dc, Text: fmt.Sprintf(
+		"servers there (%s) run an unsupported release, so they get no names from here, and are not used as relays: %s",
+		backend.SomeOf(old), version.UpgradeAdvice)}}
 }

@@ -49,7 +49,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 		Store: deps.Store, Log: deps.Log, Remote: deps.Remote, Names: deps.Names, Peers: deps.Peers,
 		Roster:        func(context.Context) roster.List { return deps.Datacenters.Roster() },
 		Datacenters:   func() []string { return deps.Datacenters.Roster().Known },
-		RemoteServers: deps.RemoteServers, Outdated: deps.Outdated,
+		RemoteServers: deps.RemoteServers,
 	}, deps.Primary)
 	s := &Server{Backend: b, Entries: configops.New(b), Drains: drainops.New(b), deps: deps, streams: map[string]streamHandler{}}
 	s.Zones = zoneops.New(b, zoneops.Deps{
@@ -142,7 +142,6 @@ func (s *Server) registerHandlers() {
 func (s *Server) ServeStream(ctx context.Context, name string, c rpc.Stream) error {
 	hold, ok := s.streams[name]
 	if !ok {
-		// Callers of release 0.4.0 match this text.
 		return fault.Because(fault.UnknownOperation,
 			fault.Newf(fault.NotFound, "this server does not know the stream %q; it may run an older version than the caller", name))
 	}

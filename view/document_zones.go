@@ -186,7 +186,7 @@ func (m *Mirror) Zones(ctx context.Context) *dnszone.List {
 		return nil
 	}
 	v := e.value.Load()
-	if session := m.upstream.session.Load(); v == nil && session != nil && session.zones && e.subscribed.Load() {
+	if v == nil && m.upstream.session.Load() != nil && e.subscribed.Load() {
 		v, _ = m.query(ctx, e.subject) // nil on error
 	}
 	if v = cmp.Or(v, m.zones.listed.Load()); v == nil {

@@ -133,19 +133,6 @@ func TestZoneSurvivesRestarts(t *testing.T) {
 	})
 }
 
-func TestZonesAtOldServer(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := newServer()
-		s.apply(5, set("a", "w", "web", ""))
-		net := newNetwork(s)
-		m := newMirror(t, oldRelease{net}, withZones)
-		time.Sleep(time.Minute)
-		if list := m.Zones(view.NoWait()); list != nil || net.asked(view.ZonesSubject()) > 0 || net.sessionsEver() != 1 {
-			t.Errorf("got %v after %d sessions", list, net.sessionsEver())
-		}
-	})
-}
-
 func TestZoneRights(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var readable atomic.Value

@@ -206,7 +206,7 @@ func (t *entryTable) subscribe(e *entry) {
 		t.warnLimit()
 	}
 	now, session := time.Now(), t.upstream.session.Load()
-	e.noWait = t.cfg.Relayed && session != nil && session.full && t.judge.verdict(t.clock.At(now)).Lost
+	e.noWait = t.cfg.Relayed && session != nil && t.judge.verdict(t.clock.At(now)).Lost
 	e.renewed.Store(now.UnixNano())
 	e.subscribed.Store(true)
 	t.upstream.enqueue(e)

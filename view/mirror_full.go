@@ -277,16 +277,11 @@ func (f *fullCopy) noteHistory() {
 
 // subscribe requests the full copy from the server, if f.due has been reached.
 func (f *fullCopy) subscribe() {
-	session := f.upstream.session.Load()
 	if f.due.IsZero() || time.Now().Before(f.due) {
 		return
 	}
 	f.due = time.Time{}
 	f.former.Store(false)
-	if !session.full {
-		f.drop(FullOldServer) // this server would report neither changes nor revoked rights
-		return
-	}
 	f.seq = f.upstream.nextSeq()
 	a := Ask{Subject: fullSubject(), From: f.upstream.floor, Whole: true, Secret: f.upstream.secret, Seq: f.seq, Server: f.budget.server}
 	if len(f.names) > 0 {

@@ -13,7 +13,7 @@ import (
 // loadingCopy returns a full copy without a mirror that has just subscribed, and a function that passes it an event.
 func loadingCopy(t *testing.T, budget int) (*fullCopy, func(Event)) {
 	u := newUpstream("secret")
-	session := u.activate(Peer{Full: true})
+	session := u.activate(Peer{})
 	session.serves = true
 	f := newFullCopy(fullDeps{
 		datacenter: "dc1", budget: NewFullBudget(budget, false, nil), upstream: &u, restore: new(restoreWindow),

@@ -2,7 +2,6 @@ package view
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -21,34 +20,18 @@ const (
 	searchTimeout = 2 * time.Second
 	// maxSearch is how many servers one search tries.
 	maxSearch = 8
-	// lossyPause is the time between searches for a better server while the session's relay chain drops drains and traffic policies
-	// (Detour.Lossy).
-	lossyPause = 5 * time.Second
 )
 
 var errBetter = fault.Newf(fault.Unavailable, "the server's names are stale or incomplete, and another server has better ones")
 
-var errLossy = fault.Newf(fault.Unavailable, "the server gets the names through a server that drops drains and traffic policies")
-
 // search looks for a better server while the session is stale, and returns the first server that proves to be current. The session
 // stays open during the search, so agents do not switch servers while there is no leader anywhere. Agents in larger datacenters
-// search less often. If the session's relay chain is lossy (Detour.Lossy), search also looks for a current server with a lossless
-// chain.
+// search less often.
 func (c *connector) search(ctx context.Context, session *serverSession, others func() []Opener) Opener {
-	var lossy <-chan time.Time
-	if session.detour.Lossy {
-		lossy = time.After(lossyPause)
-	}
 	tried := 0 // offset of the next server to try; carried across searches only while the relay refuses the token
 	for {
 		select {
 		case <-session.doubt:
-		case <-lossy:
-			if better := c.firstCurrent(ctx, lossless(others())); better != nil {
-				return better
-			}
-			lossy = time.After(lossyPause)
-			continue
 		case <-ctx.Done():
 			return nil
 		}
@@ -68,20 +51,6 @@ func (c *connector) search(ctx context.Context, session *serverSession, others f
 		tried += maxSearch
 		sleep.For(ctx, searchPause)
 	}
-}
-
-// lossless wraps each Opener so that it fails if the session's relay chain drops drains and traffic policies (Detour.Lossy).
-func lossless(servers []Opener) (strict []Opener) {
-	for _, open := range servers {
-		strict = append(strict, func(ctx context.Context) (Session, error) {
-			s, err := open(ctx)
-			if err == nil && s.Peer().Detour().Lossy {
-				return nil, errors.Join(errLossy, s.Close())
-			}
-			return s, err
-		})
-	}
-	return strict
 }
 
 // doubts reports whether the session is stale, or its relay refuses to serve names. A new session has about one heartbeat interval

@@ -8,7 +8,6 @@ type MirrorStatus struct {
 	Heard     bool  // a server has confirmed the names at least once, so Age is valid
 	Connected bool  // a session is open and has had a heartbeat
 	Via       Via   // the session's relay; zero if it has none
-	Lossy     bool  // an old relay on the path drops drains and traffic policies
 	Refused   error // why the last server did not serve the mirror's token, or nil
 	// InvalidToken says that the datacenter does not accept the mirror's token.
 	InvalidToken bool
@@ -59,7 +58,7 @@ func (m *Mirror) Status() MirrorStatus {
 	st.InvalidToken, st.Unshared, st.AwaitsRestore = invalid, unshared, kept
 	// Require a heartbeat: a relay without an upstream server also accepts sessions, but ends them before the first heartbeat.
 	if held || (session != nil && session.beat.Load() != nil) {
-		st.Connected, st.Via, st.Lossy = true, session.via, session.detour.Lossy
+		st.Connected, st.Via = true, session.via
 	}
 	return st
 }

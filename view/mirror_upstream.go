@@ -13,8 +13,6 @@ import (
 type serverSession struct {
 	beat      atomic.Pointer[heartbeat] // latest heartbeat, or nil if none has arrived
 	detour    Detour                    // zero if connected to a server in the mirrored datacenter rather than to a relay
-	full      bool                      // the server supports full copies and Ask.Hurry
-	zones     bool                      // the server supports DNS zone subscriptions
 	id        uint64                    // random, never 0
 	peer      string                    // human-readable description of the server
 	via       Via                       // the relay, unless the session is direct
@@ -67,7 +65,7 @@ func (u *upstream) activate(peer Peer) *serverSession {
 		detour: peer.Detour(), peer: peer.Description, handshake: peer.Handshake, opened: time.Now(), doubt: make(chan struct{}, 1),
 		via: peer.Via, ping: make(chan struct{}, 1),
 	}
-	session.id, session.full, session.zones = rand.Uint64()|1, peer.Full, peer.Zones
+	session.id = rand.Uint64() | 1
 	u.outbox, u.delayed = nil, nil
 	clear(u.single)
 	u.session.Store(session)
@@ -161,9 +159,6 @@ func (u *upstream) dequeue() (next *entry, stop bool) {
 		u.outbox = u.outbox[1:]
 		e.queued = false
 		subscribed := e.subscribed.Load()
-		if e.subject.Kind.isZone() && !u.session.Load().zones {
-			continue // a server that does not support DNS zones would end the session
-		}
 		if subscribed && e.seq == 0 && !u.mayAsk(e) {
 			e.queued = true
 			u.delayed = append(u.delayed, e)

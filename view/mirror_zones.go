@@ -41,7 +41,7 @@ func (f *zoneFollower) subscribe() {
 	f.asked = time.Now()
 	if e, err := f.entries.want(ZonesSubject()); err == nil { // on error, a later heartbeat retries
 		e.pins++
-		delete(f.entries.pending, e) // a server of release 0.2.0 never answers
+		delete(f.entries.pending, e) // no query waits for it
 		f.list.Store(e)
 	}
 }

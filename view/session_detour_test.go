@@ -3,7 +3,6 @@ package view_test
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,8 +34,8 @@ func as(src view.Source, peer view.Peer) sourceFunc {
 }
 
 func TestRelayKeepsLimit(t *testing.T) {
-	relayed, old := view.Peer{Relayed: true, Full: true}, view.Peer{Relayed: true}
-	chained := view.Peer{Relayed: true, Full: true, Limit: view.Detour{Relays: 1}}
+	relayed := view.Peer{Relayed: true}
+	chained := view.Peer{Relayed: true, Limit: view.Detour{Relays: 1}}
 	for _, tt := range []struct {
 		source view.Peer
 		limit  view.Detour
@@ -46,8 +45,6 @@ func TestRelayKeepsLimit(t *testing.T) {
 		{relayed, view.Detour{Relays: 1}, nil},
 		{chained, view.Detour{Relays: 1}, view.ErrRelayed},
 		{chained, view.Detour{Relays: 2}, nil},
-		{old, view.Detour{Relays: 2}, view.ErrRelayed},
-		{old, view.Detour{Relays: 2, Lossy: true}, nil},
 	} {
 		bubble(t, func(t *testing.T) {
 			far := newServer()
@@ -65,35 +62,13 @@ func TestRelayKeepsLimit(t *testing.T) {
 	}
 }
 
-func TestMirrorLeavesLossyRelay(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := newServer()
-		s.apply(5, set("a", "w", "web", ""))
-		far := newNetwork(s)
-		var upgraded atomic.Bool
-		other := func(ctx context.Context) (view.Session, error) {
-			return as(far, view.Peer{Relayed: true, Full: upgraded.Load()})(ctx)
-		}
-		m := newMirror(t, as(far, view.Peer{Relayed: true, Others: func() []view.Opener { return []view.Opener{other} }}), remote)
-		time.Sleep(time.Minute)
-		if st := m.Status(); !st.Lossy || m.Stats().Sessions != 1 {
-			t.Errorf("among old relays: %+v, %+v", st, m.Stats())
-		}
-		upgraded.Store(true)
-		time.Sleep(10 * time.Second)
-		if st := m.Status(); st.Lossy || !st.Connected {
-			t.Errorf("beside an upgraded relay: %+v", st)
-		}
-	})
-}
-
 // A relay that waited for its own interval would make the names older with each link of a chain.
 func TestChainedRelayPassesHeartbeatsOn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newServer()
 		s.apply(5, set("a", "w", "web", ""))
 		cfg := view.DefaultFeedConfig()
-		hub := view.NewRelay(newMirror(t, as(newNetwork(s), view.Peer{Relayed: true, Full: true}), remote), cfg)
+		hub := view.NewRelay(newMirror(t, as(newNetwork(s), view.Peer{Relayed: true}), remote), cfg)
 		time.Sleep(time.Second)
 		site, err := hub.Subscribe(t.Context(), &view.Detour{Relays: 1}, func() {})
 		if err != nil {

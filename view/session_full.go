@@ -35,7 +35,7 @@ const (
 	FullPushes    FullState = "pushes"     // the datacenter has too many changes for its number of client agents
 	FullMemory    FullState = "memory"     // the copy does not fit into the agent's budget
 	FullToken     FullState = "token"      // the server refuses the token
-	FullOldServer FullState = "old_server" // the server's release does not support full copies
+	FullOldServer FullState = "old_server" // never reported; it remains as a label of the metric
 	FullNoRelay   FullState = "relay"      // the relaying server has no copy
 )
 

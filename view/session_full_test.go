@@ -342,29 +342,6 @@ func TestFullCopyRights(t *testing.T) {
 	})
 }
 
-// oldRelease is a Source whose servers do not know full copies.
-type oldRelease struct{ view.Source }
-
-type oldSession struct{ view.Session }
-
-func (s oldRelease) Session(ctx context.Context, dc string) (view.Session, error) {
-	session, err := s.Source.Session(ctx, dc)
-	return oldSession{session}, err
-}
-
-func (oldSession) Peer() view.Peer { return view.Peer{} }
-
-func TestFullCopyOldServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newServer()
-		s.apply(5, services(3)...)
-		net := newNetwork(s)
-		m := newMirror(t, oldRelease{net}, asClient(nil))
-		got := fmt.Sprint(copyOf(m), ", ", say(m, t, "s0"), ", ", net.asked(view.Subject{Kind: view.KindFull}))
-		want(t, "copy, name and asks", got, "old_server 0, s0: a/s0, 0")
-	})
-}
-
 // TestFullCopyAwaitsRestore checks that an empty cluster does not take the copy away before it has its data.
 func TestFullCopyAwaitsRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

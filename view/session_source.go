@@ -250,8 +250,6 @@ type Peer struct {
 	Via         Via           // identifies the relay, if Relayed is set
 	Limit       Detour        // longest relay chain that the relay itself may use for this session
 	Handshake   time.Duration // how long the server took to accept the session
-	Full        bool          // the server supports KindFull and Ask.Hurry
-	Zones       bool          // the server supports KindZones and KindZone
 	// Others returns the other servers that can serve the datacenter, the most promising first. Optional.
 	Others func() []Opener
 }

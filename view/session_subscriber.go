@@ -83,7 +83,7 @@ func (p *pollSession) Recv() (Event, error) {
 // Ping does nothing, because a session inside the process cannot be cut off.
 func (p *pollSession) Ping() error { return nil }
 
-func (p *pollSession) Peer() Peer { return Peer{Full: true, Zones: true} }
+func (p *pollSession) Peer() Peer { return Peer{} }
 
 // Responsive reports false, because there is no connection.
 func (p *pollSession) Responsive() bool { return false }

@@ -58,9 +58,6 @@ type choice struct {
 	Replaced string                  `json:",omitempty"`      // ID of the cluster that an operator replaced with Cluster
 	Servers  map[string]serverRecord `json:"Seats,omitempty"` // the chosen cluster's servers, by member name
 	Left     bool                    `json:",omitempty"`      // the chosen cluster's last server has left
-	// Contested is the time, in Unix seconds, until which another cluster with this datacenter name is assumed to be running. It is
-	// persisted, because after a restart this server may not notice the other cluster for a minute.
-	Contested int64 `json:",omitempty"`
 }
 
 // duplicate reports whether the server s is known to belong to a cluster other than c.Cluster.
@@ -226,14 +223,6 @@ func (c choice) withServers(servers []clusterServer, left func(name string) bool
 	return c
 }
 
-// contest returns c with Contested extended. Call it when another cluster with the same datacenter name is seen running.
-func (c choice) contest() choice {
-	if now := time.Now(); c.Contested < now.Add(excludedLife).Unix() {
-		c.Contested = now.Add(2 * excludedLife).Unix()
-	}
-	return c
-}
-
 // end returns the choice to record after a datacenter has left or was removed. That choice has no cluster and a new highest Rank.
 // The next cluster with the datacenter's name inherits the rank, and so overrides the choice of any server that missed the removal.
 func (c choice) end() choice {
@@ -246,6 +235,6 @@ func (c choice) end() choice {
 func (c choice) equal(d choice) bool {
 	sameCluster := c.Cluster == d.Cluster && c.Origin == d.Origin && c.Rank == d.Rank
 	sameHistory := c.Before == d.Before && c.Replaced == d.Replaced && c.Restored == d.Restored
-	sameServers := c.Left == d.Left && c.Contested == d.Contested && maps.Equal(c.Servers, d.Servers)
+	sameServers := c.Left == d.Left && maps.Equal(c.Servers, d.Servers)
 	return sameCluster && sameHistory && sameServers
 }

@@ -235,11 +235,7 @@ func (k *choices) update(now poolState) (changed bool) {
 		if dc != k.own && (now.removed(dc) || (c.Left && len(all) == 0)) {
 			c = c.end()
 		}
-		clash := slices.ContainsFunc(now.announced[dc], func(a announcement) bool { return a.clash })
-		if c.Cluster != "" && (clash || slices.ContainsFunc(all, func(s clusterServer) bool { return s.alive() && c.duplicate(s) })) {
-			c = c.contest()
-		}
-		changed = changed || c.Cluster != k.chosen[dc].Cluster || c.Contested != k.chosen[dc].Contested
+		changed = changed || c.Cluster != k.chosen[dc].Cluster
 		k.put(dc, c)
 		k.mayRun[dc] = now.starting || c.running(servers)
 		for _, s := range all {

@@ -128,8 +128,8 @@ type RemoteServer struct {
 	// LastLevel is the server's capability level. If gossip has not seen the server since startup, it is the level saved on disk.
 	LastLevel capability.Level
 	// Indirect means that the server is reachable only through a hub. Spoke means that the server uses the local datacenter as its
-	// hub. Contested means that a second cluster claims the name of the server's datacenter.
-	Indirect, Spoke, Contested bool
+	// hub.
+	Indirect, Spoke bool
 }
 
 // RemoteServers returns the servers in remote datacenters. It includes failed servers, because after a partition heals, RPCs
@@ -146,7 +146,7 @@ func (p *Pool) RemoteServers() (out []RemoteServer) {
 			sv.Cluster = cmp.Or(sv.Cluster, chosen.Cluster)
 			out = append(out, RemoteServer{
 				ServerMember: *sv, RTT: p.RTT(m.Name), Failed: m.Status == gossip.StatusFailed, LastLevel: p.lastLevel(m),
-				Indirect: !p.direct(m), Spoke: p.isSpoke(m), Contested: time.Now().Unix() < chosen.Contested,
+				Indirect: !p.direct(m), Spoke: p.isSpoke(m),
 			})
 		}
 	}

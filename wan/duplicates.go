@@ -316,7 +316,7 @@ func (p *Pool) isExcluded(id string) (found bool) {
 func (c clusterServer) remote() RemoteServer {
 	sv := *c.member().Server
 	sv.Cluster = c.Cluster
-	return RemoteServer{ServerMember: sv, LastLevel: c.Level, Contested: true}
+	return RemoteServer{ServerMember: sv, LastLevel: c.Level}
 }
 
 // AcceptCluster handles two clusters that both claim the remote datacenter name dc. It makes all servers switch to the cluster that

@@ -200,10 +200,6 @@ func TestKnownClusterStays(t *testing.T) {
 		r.keeps("the known cluster is down", 2, 3*time.Minute)
 		r.halt(r.hub, r.third)
 		r.start(r.hub, r.third)
-		contested := func(sv RemoteServer) bool { return sv.Contested }
-		if !slices.ContainsFunc(r.hub.RemoteServers(), contested) {
-			r.t.Error("the restart has forgotten that dc2 is contested")
-		}
 		r.keeps("after restarts", 2, 2*time.Minute)
 		fresh := r.boot(&machine{dc: 1, cluster: 1, i: 2}, ip(1, 1))
 		time.Sleep(10 * time.Second)

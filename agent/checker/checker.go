@@ -129,10 +129,7 @@ func (c *Checker) take(ctx context.Context) {
 
 // note records the result of an ExternalTake call in c.status. It returns err, with a remedy added if the cause is known.
 func (c *Checker) note(out *rpc.ExternalTakeReply, err error) error {
-	switch {
-	case errors.Is(err, fault.NotFound):
-		err = errors.New("the leader is too old for external checks: upgrade the servers to release 0.3.0")
-	case errors.Is(err, fault.Denied):
+	if errors.Is(err, fault.Denied) {
 		err = fmt.Errorf("external_checks.token, or else the agent token, needs node:write for this agent: %w", err)
 	}
 	c.mu.Lock()

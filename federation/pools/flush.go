@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"consul.internal/gossip"
-	"consul.internal/internal/version"
 	"consul.internal/lan"
 	"consul.internal/rpc"
 )
@@ -43,8 +42,6 @@ func flushable(members []lan.Member) (able []string, unable map[string]string) {
 		case m.Status == gossip.StatusFailed:
 			unable[m.Name] = "has failed; if it still runs, flush it by itself"
 		case m.Status != gossip.StatusAlive:
-		case m.Tags[lan.TagPings] == "" || version.IsRelease3(m.Tags["build"]):
-			unable[m.Name] = "runs a release before 0.4.0; upgrade or restart it"
 		default:
 			able = append(able, m.Name)
 		}

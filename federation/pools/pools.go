@@ -122,6 +122,8 @@ type Pools struct {
 	refreshing sync.Mutex  // serializes refresh
 	learning   atomic.Bool // true until learnDatacenters has finished
 	restoring  atomic.Bool // gossip has shown a local server that is about to restore a snapshot into a new cluster
+
+	unsupported unsupportedNodes
 }
 
 // New creates an agent's gossip pools. Call Use, and then Open to start them.

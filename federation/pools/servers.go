@@ -48,7 +48,7 @@ func toRoute(sv gossip.ServerMember) federation.Server {
 func toRemoteRoute(sv wan.RemoteServer) federation.Server {
 	route := toRoute(sv.ServerMember)
 	route.RTT, route.Failed = sv.RTT, sv.Failed
-	route.Indirect, route.Spoke, route.Contested = sv.Indirect, sv.Spoke, sv.Contested
+	route.Indirect, route.Spoke = sv.Indirect, sv.Spoke
 	route.Handshakes, route.Cluster = sv.LastLevel >= capability.Federation, sv.Cluster
 	return route
 }

@@ -1,11 +1,9 @@
 package dns
 
 import (
-	"errors"
 	"net/http"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
 
@@ -13,9 +11,6 @@ import (
 func Unanswered(b *edge.Base) edge.Handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		out, err := rpc.Call(r.Context(), b.Caller, rpc.ZoneUnanswered, &rpc.UnansweredRequest{Target: edge.Target(r)})
-		if errors.Is(err, fault.NotFound) {
-			return nil, edge.Failed(http.StatusNotFound, "the servers are too old to list these agents: upgrade them to release 0.4.0")
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/model/intention"
 )
 
@@ -35,10 +34,7 @@ func (a handlers) trial(_ http.ResponseWriter, r *http.Request) (any, error) {
 		i.Meta = map[string]string{intention.TrialKey: trial.String()}
 	}
 	_, err = a.apply(r, intention.SetTrial, i)
-	switch {
-	case fault.OldPeerLacksIntentionOp(err):
-		return nil, fmt.Errorf("the leader of the primary datacenter runs a release without trials: upgrade all servers first (%w)", err)
-	case r.Method == http.MethodDelete:
+	if r.Method == http.MethodDelete {
 		return true, err
 	}
 	return trial, err

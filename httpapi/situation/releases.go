@@ -16,14 +16,12 @@ func (r *reportBuilder) noteUnsupported(context.Context) {
 	}
 	var old []string
 	for _, m := range r.Members(false) {
-		build := m.Tags["build"]
-		unsupported := build != "" && (version.IsRelease3(build) || !version.NamesRelease(build))
-		if unsupported && m.Status == memberAlive && r.reads(acl.Node, m.Name) {
+		if version.IsUnsupported(m.Tags["build"]) && m.Status == memberAlive && r.reads(acl.Node, m.Name) {
 			old = append(old, m.Name)
 		}
 	}
 	if slices.Sort(old); len(old) > 0 {
 		r.add(Finding{problem: condition.AgentUnsupported,
-			Text: "these agents run release 0.3.0 or older, which " + version.Release + " does not support: " + phrase(old)})
+			Text: "these agents run release 0.4.0 or older, which " + version.Release + " does not support: " + phrase(old)})
 	}
 }

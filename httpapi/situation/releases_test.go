@@ -12,14 +12,17 @@ import (
 
 func TestUnsupportedAgentsAreNamed(t *testing.T) {
 	var members []catalog.Member
-	for name, build := range map[string]string{"two": "1.21.0-dev:a", "three": "1.21.0+0.3.0:a", "four": "1.21.0+0.4.0:a", "own": version.Build()} {
+	for name, build := range map[string]string{
+		"two": "1.21.0-dev:a", "three": "1.21.0+0.3.0:a", "four": "1.21.0+0.4.0:a",
+		"five": "1.21.0+0.5.0:a", "own": version.Build(),
+	} {
 		members = append(members, catalog.Member{Name: name, Status: memberAlive, Tags: map[string]string{"build": build}})
 	}
 	r := &reportBuilder{local: true, who: acl.Unguarded(), Reader: &Reader{
 		Base: &edge.Base{Settings: func() edge.Settings { return edge.Settings{} }}, Members: func(bool) []catalog.Member { return members },
 	}}
 	r.noteUnsupported(t.Context())
-	if got := r.report.Findings; len(got) != 1 || got[0].State != Note || !strings.HasSuffix(got[0].Text, ": three and two") {
-		t.Errorf("the findings are %+v, want a note on three and two", got)
+	if got := r.report.Findings; len(got) != 1 || got[0].State != Degraded || !strings.HasSuffix(got[0].Text, ": four, three and two") {
+		t.Errorf("the findings are %+v, want one on four, three and two", got)
 	}
 }

@@ -1,16 +1,13 @@
 package fault
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 )
 
-// This file is the fallback for releases 0.3.0 and 0.4.0. They send errors without a Reason, and they drop the reason of an error
-// that they forward, so only the text identifies the cause. The texts below are copies from those releases and must not follow a
-// rewording of today's errors. Delete them when agents no longer work with 0.4.0, except for those that Consul sends too: commands
-// also talk to Consul, which never sends a reason.
+// This file is the fallback for peers that send errors without a Reason, so that only the text identifies the cause. These are Consul,
+// to which commands also talk, and servers up to 0.4.0, which still take part in raft and accept registrations. The texts below are
+// theirs, and must not follow a rewording of today's errors.
 
 // oldPeerReason returns the reason for an error that arrived without one, or "". The kind is empty if an HTTP status hides it.
 func oldPeerReason(kind Kind, text string) Reason {
@@ -49,25 +46,7 @@ func reportsMissingPermission(text string) bool {
 		slices.ContainsFunc([]string{"lacks permission", " needs ", "use a global token", "which only reads", "which manages only"}, has)
 }
 
-// OldPeerLacksOperation reports whether err says that an older server does not know the RPC method. The text says "stream" because
-// servers treat every unknown call as a stream.
-func OldPeerLacksOperation(err error, method string) bool {
-	const text = "this server does not know the stream %q; it may run an older version than the caller"
-	return errors.Is(err, NotFound) && err.Error() == fmt.Sprintf(text, method)
-}
-
 // OldPeerLacksConfigKind reports whether err says that an older server does not know the kind of a config entry.
 func OldPeerLacksConfigKind(err error, kind string) bool {
 	return err != nil && strings.HasSuffix(err.Error(), "invalid config entry kind: "+kind)
-}
-
-// OldPeerLacksIntentionOp reports whether err says that an older leader does not know an operation on intentions.
-func OldPeerLacksIntentionOp(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "Invalid Intention operation")
-}
-
-// OldPeerLacksZoneUndo reports whether err is the reply of a 0.4.0 agent to /v1/undo/zone. That release takes the rest of the path
-// for the ID of a change.
-func OldPeerLacksZoneUndo(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "is not the ID of a change")
 }

@@ -26,6 +26,14 @@ var (
 // gossip tags and /v1/agent/self.
 func Build() string { return Version + ":" + shortRevision() }
 
+// UpgradeAdvice ends every message about an agent that runs an unsupported release.
+const UpgradeAdvice = "upgrade agents of 0.4.0 and older to 0.6.0 first; see docs/guides/upgrade.md"
+
+// IsUnsupported reports whether a Version or Build string belongs to a release before the two previous ones.
+func IsUnsupported(version string) bool {
+	return version != "" && (!NamesRelease(version) || IsRelease3(version) || IsRelease4(version))
+}
+
 // NamesRelease reports whether version has the "+Release" suffix, which exists since 0.3.0. Earlier releases report "1.21.0-dev".
 func NamesRelease(version string) bool { return strings.Contains(version, "+") }
 

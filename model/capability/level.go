@@ -47,6 +47,9 @@ const (
 	Latest = Renames
 )
 
+// IsUnsupported reports whether l is known, and belongs to a release for which version.IsUnsupported holds.
+func (l Level) IsUnsupported() bool { return l != 0 && l < Threshold }
+
 // Release returns the first release that supports l.
 func (l Level) Release() string {
 	switch {

@@ -165,9 +165,9 @@ var (
 		Remedy:  do("restart the agent with this release"),
 	}
 	AgentUnsupported = Problem{
-		Code: "agent-unsupported", Topic: "agents", Severity: Advice,
-		Meaning: "Some agents run a release that is older than the two previous ones.",
-		Remedy:  do("upgrade them; see docs/guides/upgrade.md"),
+		Code: "agent-unsupported", Topic: "agents", Severity: Degraded,
+		Meaning: "Some agents run a release that is older than the two previous ones. Upgraded servers send them no names.",
+		Remedy:  do("upgrade them to 0.6.0 first; see docs/guides/upgrade.md"),
 	}
 	ServersOutdated = Problem{
 		Code: "servers-outdated", Topic: "servers", Severity: Unknown,

@@ -172,17 +172,10 @@ const ThresholdPolicy = KindTrafficPolicy + " with LastResortBelow"
 // returned unchanged.
 func ExplainOldServer(err error) error {
 	rejects := func(kind string) bool { return fault.OldPeerLacksConfigKind(err, kind) }
-	if rejects(ThresholdPolicy) {
-		return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.5.0: upgrade all servers first (%w)", err)
-	}
-	if rejects(NewerPolicy) || rejects(KindClientNetworks) {
-		return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.4.0: upgrade all servers first (%w)", err)
-	}
-	if !rejects(KindTrafficPolicy) {
+	if !slices.ContainsFunc([]string{ThresholdPolicy, NewerPolicy, KindClientNetworks, KindTrafficPolicy}, rejects) {
 		return err
 	}
-	return fmt.Errorf("a server of this or the primary datacenter runs a release without traffic policies: "+
-		"upgrade all servers first (%w)", err)
+	return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.5.0: upgrade all servers first (%w)", err)
 }
 
 func (e *Entry) definition() definition {

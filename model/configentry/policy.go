@@ -65,25 +65,9 @@ func (e *Entry) Leads() bool {
 // Everywhere reports whether e is a traffic policy that sets Everywhere, a field that release 0.3.0 does not support. e may be nil.
 func (e *Entry) Everywhere() bool { return e.policy().Everywhere }
 
-// WithoutEverywhere returns a copy of the traffic policy e with Everywhere cleared, so that release 0.3.0 can read it.
-func (e *Entry) WithoutEverywhere() *Entry {
-	out, p := *e, e.policy()
-	p.Everywhere = false
-	out.Body.TrafficPolicy = &p
-	return &out
-}
-
 // HasThreshold reports whether e is a traffic policy that sets LastResortBelow, a field that release 0.4.0 does not support. A value
 // of 0 counts, because it overrides the value in the "*" policy. e may be nil.
 func (e *Entry) HasThreshold() bool { return e.policy().LastResortBelow != nil }
-
-// WithoutThreshold returns a copy of the traffic policy e without LastResortBelow, so that release 0.4.0 can read it.
-func (e *Entry) WithoutThreshold() *Entry {
-	out, p := *e, e.policy()
-	p.LastResortBelow = nil
-	out.Body.TrafficPolicy = &p
-	return &out
-}
 
 // TakesDefaults reports whether the traffic policy "*" applies to a service. The service "consul" is exempt, because agents and
 // operators use it to find the servers.

@@ -24,8 +24,6 @@ type Session struct {
 	conn  net.Conn
 	in    *bufio.Reader
 	codec *codec.Codec
-	full  bool        // the server supports full copies; see view.Peer
-	zones bool        // the server supports DNS zones; see view.Peer
 	pong  func() Pong // nil unless the session answers pings
 	stop  func() bool // cancels the context.AfterFunc that closes conn
 	clock senderClock
@@ -98,7 +96,7 @@ func (s *Session) handshake(h hello) error {
 	if a.Version < minVersion || (h.Shared && !a.Shared) {
 		return ErrOldServer
 	}
-	s.full, s.zones, s.clock = a.Full, a.Zones, newSenderClock(time.Since(began), a.Probes)
+	s.clock = newSenderClock(time.Since(began), a.Probes)
 	return nil
 }
 
@@ -152,8 +150,8 @@ func (s *Session) Send(a view.Ask) error { return s.send(a) }
 // Ping asks for a heartbeat.
 func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }
 
-// Peer returns the server's capabilities from the handshake. The other fields are empty, because only the dialer knows them.
-func (s *Session) Peer() view.Peer { return view.Peer{Full: s.full, Zones: s.zones} }
+// Peer returns the zero value, because only the dialer knows the server.
+func (s *Session) Peer() view.Peer { return view.Peer{} }
 
 // Responsive always reports false, because a Session has no sign of life from the server beyond its own events. Only a connection
 // shared by several sessions provides such a sign.

@@ -43,9 +43,8 @@ func (c *conn) run() error {
 	if err != nil {
 		return err
 	}
-	if h.Version < minVersion {
-		c.server.warnOldAgent(c.RemoteAddr())
-		return errors.Join(ErrOldAgent, c.answerHello(answerOf(ErrOldAgent)))
+	if err := c.checkRelease(ctx, h); err != nil {
+		return err
 	}
 	r := Request{h.Datacenter, h.Hop, h.Node, h.Limit} // unchanged, because an opRetry must name the request as the peer sent it
 	if untrusted := c.server.deps.Untrusted; untrusted != nil && untrusted(c.Conn) {

@@ -45,8 +45,8 @@ type answer struct {
 	Shared  bool          `cbor:",omitempty"` // the connection is shared, and an opAnswer will answer the hello's request
 	Watched bool          `cbor:",omitempty"` // the client should not retry until it receives an opRetry
 	Relayed bool          `cbor:",omitempty"` // the error is view.ErrRelayed
-	Full    bool          `cbor:",omitempty"` // the server supports full copies; see view.Peer
-	Zones   bool          `cbor:",omitempty"` // the server supports DNS zones; see view.Peer
+	Full    bool          `cbor:",omitempty"` // always set: agents up to 0.6.0 otherwise keep no full copy
+	Zones   bool          `cbor:",omitempty"` // likewise, or they do not wait for the list of DNS zones
 	Probes  bool          `cbor:",omitempty"` // the server answers the probes of clock.go
 }
 

@@ -40,8 +40,8 @@ const (
 type Request struct {
 	Datacenter string // "" means the server's own
 	Hop        int    // number of servers on the session's path, including the receiver
-	Node       string // the agent's name; older agents leave it empty
-	// Limit is the longest relay chain (detour) that the subscribing server accepts. Release 0.3.0 treats it as zero.
+	Node       string // the agent's name
+	// Limit is the longest relay chain (detour) that the subscribing server accepts.
 	Limit view.Detour `cbor:",omitempty"`
 }
 
@@ -59,7 +59,9 @@ type Deps struct {
 	MayWrite func(ctx context.Context, token, node string) bool
 	// Untrusted is optional. It reports whether the node name sent on a connection must be ignored.
 	Untrusted func(net.Conn) bool
-	Logger    *zap.Logger
+	// Unsupported is optional. It reports whether gossip shows that a client agent or server runs an unsupported release.
+	Unsupported func(node string, server bool) bool
+	Logger      *zap.Logger
 }
 
 // Server serves the subscriptions of other agents.

@@ -377,7 +377,7 @@ func (s *sharedSession) Ping() error {
 	return c.send(sharedFrame{op: opPing})
 }
 
-// Peer returns the server's capabilities from the handshake of the shared connection.
+// Peer returns the Peer of the shared connection.
 func (s *sharedSession) Peer() view.Peer { return s.client.wire.Peer() }
 
 // Close ends the session, and leaves the connection open.

@@ -1,27 +1,55 @@
 package push
 
 import (
-	"net"
+	"context"
+	"errors"
 	"time"
 
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
+	release "consul.internal/internal/version"
 )
 
 // These errors end a session with a peer whose release is too old. Their kind makes the agent try another server.
 var (
 	// ErrOldAgent is the server's answer to an agent that is too old.
-	ErrOldAgent = fault.Newf(fault.Unavailable, "the agent runs release 0.2.0 or older, which gets no names from this server: "+
-		"upgrade the agent")
+	ErrOldAgent = fault.Newf(fault.Unavailable, "the agent is too old to get names from this server: %s", release.UpgradeAdvice)
 	// ErrOldServer is the agent's error for a server that is too old.
-	ErrOldServer = fault.Newf(fault.Unavailable, "the server runs release 0.2.0 or older, which cannot send names to this agent: "+
-		"upgrade the server")
+	ErrOldServer = fault.Newf(fault.Unavailable, "the server is too old for this agent: %s", release.UpgradeAdvice)
 )
 
-// warnOldAgent logs the refusal of an agent that is too old, at most once a minute.
-func (s *Server) warnOldAgent(from net.Addr) {
-	if s.oldAgentLog.Allow(time.Minute) {
-		s.deps.Logger.Warn("an agent runs an unsupported release", zap.Stringer("from", from), zap.Error(ErrOldAgent))
+// releaseInterval is the time between two checks of a connected agent's release.
+const releaseInterval = 2 * time.Second
+
+// checkRelease refuses an agent of an unsupported release, which would ignore parts of the names. Its DNS then turns stale.
+func (c *conn) checkRelease(ctx context.Context, h hello) error {
+	if h.Version >= minVersion && (h.Stamps || c.mayBeRelease5(ctx, h)) {
+		return nil
 	}
+	if s := c.server; s.oldAgentLog.Allow(time.Minute) {
+		s.deps.Logger.Warn("an agent runs an unsupported release", zap.Stringer("from", c.RemoteAddr()), zap.Error(ErrOldAgent))
+	}
+	return errors.Join(ErrOldAgent, c.answerHello(answerOf(ErrOldAgent)))
+}
+
+// mayBeRelease5 tells release 0.5.0 from older ones, which send the same hello. Gossip may bring the agent's build tag only later, and
+// the connection is then closed. It goes with the support for release 0.5.0.
+func (c *conn) mayBeRelease5(ctx context.Context, h hello) bool {
+	unsupported := c.server.deps.Unsupported
+	if unsupported == nil {
+		return true
+	}
+	if unsupported(h.Node, h.Shared) {
+		return false
+	}
+	c.server.wg.Go(func() {
+		for sleep.For(ctx, releaseInterval) {
+			if unsupported(h.Node, h.Shared) {
+				_ = c.Close() // the agent connects again, and learns the reason
+			}
+		}
+	})
+	return true
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,7 +55,7 @@ func TestServerRefusesOldAgent(t *testing.T) {
 			c := d.dial()
 			writeMessage(t, c, map[string]any{"Version": version})
 			answer := readUntil(t, c, "Version")
-			if got := bytes.Contains(answer, []byte("upgrade the agent")); got != want {
+			if got := bytes.Contains(answer, []byte("to 0.6.0 first")); got != want {
 				t.Errorf("the answer to version %d is %q; advice to upgrade: got %t, want %t", version, answer, got, want)
 			}
 			c.Close()
@@ -82,6 +83,38 @@ func TestAgentRefusesOldServer(t *testing.T) {
 			if err == nil {
 				s.Close()
 			}
+		}
+	})
+}
+
+func TestBuildTagEndsSession(t *testing.T) {
+	type hello struct {
+		Version int
+		Stamps  bool
+	}
+	synctest.Test(t, func(t *testing.T) {
+		d := newDatacenter(t)
+		staysOpen := func(c net.Conn) bool {
+			_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
+			_, err := io.Copy(io.Discard, c)
+			return errors.Is(err, os.ErrDeadlineExceeded)
+		}
+		early := d.dial()
+		writeMessage(t, early, hello{Version: 2})
+		if !staysOpen(early) {
+			t.Error("the session of release 0.5.0 has ended")
+		}
+		d.old.Store(true)
+		if staysOpen(early) {
+			t.Error("the session stays open after gossip has shown an unsupported release")
+		}
+		c := d.dial()
+		writeMessage(t, c, hello{Version: 2})
+		readUntil(t, c, "to 0.6.0 first")
+		c = d.dial()
+		writeMessage(t, c, hello{Version: 2, Stamps: true})
+		if !staysOpen(c) {
+			t.Error("an upgraded agent is refused because of its former build tag")
 		}
 	})
 }

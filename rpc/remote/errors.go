@@ -106,7 +106,7 @@ func newLostError(ctx context.Context, addr string, sent bool, err error) error 
 // explainUnknown rewords the error for an unsupported method, and returns other errors unchanged. The original text says "this
 // server", which users would mistake for the agent that they called, although that agent may be up to date.
 func explainUnknown(method string, err error) error {
-	if !errors.Is(err, fault.UnknownOperation) && !fault.OldPeerLacksOperation(err, method) {
+	if !errors.Is(err, fault.UnknownOperation) {
 		return err
 	}
 	return fault.Newf(fault.NotFound,

@@ -429,16 +429,16 @@ func TestReasonCrossesTheWire(t *testing.T) {
 	})
 }
 
-// TestOlderServer calls a server that refuses an operation in the words of release 0.3.0.
+// TestOlderServer calls a server that does not know an operation.
 func TestOlderServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		defer p.close(t)
-		for said, want := range map[string]string{
-			`this server does not know the stream "Test.Fail"; it may run an older version than the caller`: "the leader or another server",
-			"no such thing": "no such thing",
+		missing := fault.Newf(fault.NotFound, "no such thing")
+		for want, said := range map[string]error{
+			"the leader or another server": fault.Because(fault.UnknownOperation, missing), "no such thing": missing,
 		} {
-			p.handler.failWith = fault.With(fault.NotFound, errors.New(said))
+			p.handler.failWith = said
 			if _, err := rpc.Call(t.Context(), p.conn, fail, &thing{}); !errors.Is(err, fault.NotFound) || !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}

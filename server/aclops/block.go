@@ -10,7 +10,6 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
-	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
@@ -75,11 +74,6 @@ func (s *Ops) block(ctx context.Context, in *rpc.ACLBlockRequest) (*rpc.ACLBlock
 		out.Block = stored
 	}
 	out.Block = withoutSecret(out.Block)
-	if agents, _ := s.Outdated(capability.Federation); len(agents) > 0 {
-		v, _ := s.Filter(ctx, in.Target) // on error, the warning omits the agents' names
-		out.Warnings.Addf("these client agents run an earlier release, and may accept the token for /v1/agent until they restart: %s",
-			backend.SomeNodes(v, agents))
-	}
 	return out, nil
 }
 

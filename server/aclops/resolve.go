@@ -39,7 +39,7 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 			// Blocked is checked again, because the primary's reply may have linked the secret to a blocked accessor ID.
 			return nil, err
 		}
-		return resolveReply(*said, in), nil
+		return &rpc.ACLResolveReply{Resolution: *said}, nil
 	case token == nil && s.Store.AwaitsData():
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	case token == nil && secret == acl.AnonymousSecret:
@@ -49,19 +49,7 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	}
 	policies := token.Grants(now).Policies
 	said := acl.Resolution{Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
-	return resolveReply(said, in), nil
-}
-
-// resolveReply builds the reply for a resolved token. Unless the request sets Verbatim, it converts the policies to a form that
-// release 0.2.0 can parse.
-func resolveReply(said acl.Resolution, in *rpc.ACLResolveRequest) *rpc.ACLResolveReply {
-	if !in.Verbatim {
-		said.Policies = slices.Clone(said.Policies)
-		for i, p := range said.Policies {
-			said.Policies[i] = p.Portable()
-		}
-	}
-	return &rpc.ACLResolveReply{Resolution: said}
+	return &rpc.ACLResolveReply{Resolution: said}, nil
 }
 
 // lacks returns the subset of the listed permissions that the request's token does not have. It is routed like any read, so that

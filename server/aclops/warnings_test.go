@@ -85,11 +85,4 @@ func TestLenientRulesBesideEarlierRelease(t *testing.T) {
 	set := acl.Token{Policies: []acl.Link{{ID: out.Policy.ID}}}
 	secret := servertest.Do(t, s, rpc.ACLTokenSet, &rpc.ACLTokenSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: set}).Token.SecretID
 	servertest.Denied(t, s, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: servertest.Asking(secret)}, fault.Denied, "Permission denied")
-	sent, err := acl.Parse(servertest.Do(t, s, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: servertest.By(secret)}).Policies[0].Rules)
-	if err != nil || sent.Lenient || !acl.NewAuthorizer(sent, acl.Options{}).Allowed(acl.Operator, "", acl.Read) {
-		t.Errorf("an agent gets %+v, %v", sent, err)
-	}
-	if st.State().ACLs(nil).FindPolicy(out.Policy.ID).Rules != rules {
-		t.Error("resolving a token has changed the stored rules")
-	}
 }

@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/acl"
-	"consul.internal/model/capability"
 	"consul.internal/model/kv"
 	"consul.internal/model/roster"
 	"consul.internal/rpc"
@@ -40,7 +39,6 @@ type Deps struct {
 	Peers         func() []rpc.Caller
 	Datacenters   func() []string
 	RemoteServers func() []RemoteServer
-	Outdated      func(level capability.Level) (agents, datacenters []string)
 	Roster        roster.Source
 }
 

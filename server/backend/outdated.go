@@ -6,41 +6,11 @@ import (
 	"strings"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/warning"
 	"consul.internal/model/capability"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 	"consul.internal/server/authz"
 )
-
-// OutdatedWarning adds warnings about the client agents and the remote datacenters that are too old to obey traffic
-// policies and drains. The argument what names the object that was written, such as "the drain".
-func (s *Backend) OutdatedWarning(to *warning.List, v *authz.Filter, what string) {
-	s.OutdatedAgents(to, v, what)
-	_, datacenters := s.Outdated(capability.Steering)
-	if len(datacenters) == 0 {
-		return
-	}
-	to.Addf("these datacenters have servers of an earlier release, and ignore %s until they are upgraded: %s", what, SomeOf(datacenters))
-	if len(s.RemoteDatacenters()) > len(datacenters) {
-		to.Addf("an upgraded datacenter ignores %s too while such a server is its only relay to %s: "+
-			`"consul federation status" there says so`, what, s.Config.Datacenter)
-	}
-}
-
-// OutdatedAgents is like OutdatedWarning, but warns only about the client agents of the local datacenter.
-func (s *Backend) OutdatedAgents(to *warning.List, v *authz.Filter, what string) {
-	s.AgentsBelow(to, v, capability.Steering, what)
-}
-
-// AgentsBelow adds a warning that lists the client agents below a capability level. The what argument names the feature that they
-// ignore.
-func (s *Backend) AgentsBelow(to *warning.List, v *authz.Filter, level capability.Level, what string) {
-	if agents, _ := s.Outdated(level); len(agents) > 0 {
-		to.Addf("these client agents of %s run an earlier release, and ignore %s until they are upgraded: %s",
-			s.Config.Datacenter, what, SomeNodes(v, agents))
-	}
-}
 
 // SomeOf formats up to three names and counts the rest, as in "a, b, c and 2 more".
 func SomeOf(names []string) string { return firstOf(names, len(names)) }

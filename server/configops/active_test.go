@@ -72,7 +72,9 @@ func (r *oldRelay) Call(ctx context.Context, method string, in, out any) error {
 	if !ok || !r.on.Load() {
 		return r.Caller.Call(ctx, method, in, out)
 	}
-	err := r.Caller.Call(ctx, method, &rpc.ConfigListRequest{ReadOptions: list.ReadOptions}, out)
+	old := &rpc.ConfigListRequest{ReadOptions: list.ReadOptions}
+	old.DataID = ""
+	err := r.Caller.Call(ctx, method, old, out)
 	entries := out.(*rpc.ConfigEntriesReply).Entries
 	for n, e := range entries {
 		entries[n] = new(*e)
@@ -102,8 +104,12 @@ func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 		}
 		has(4, httpForAll, webSplitter, webBalancer, `{"Kind":"traffic-policy","Name":"a","Sticky":true}`)
 		relay.on.Store(true)
-		has(6, `{"Kind":"service-defaults","Name":"a"}`, `{"Kind":"service-defaults","Name":"b"}`, `{"Kind":"traffic-policy","Name":"b","Sticky":true}`)
+		has(4, `{"Kind":"service-defaults","Name":"a"}`, `{"Kind":"service-defaults","Name":"b"}`, `{"Kind":"traffic-policy","Name":"b","Sticky":true}`)
+		if got := s.Replicator.Replications()[0].Error; !strings.Contains(got, "to 0.6.0 first") {
+			t.Errorf("replication reports %q, want the advice to upgrade", got)
+		}
 		relay.on.Store(false)
+		time.Sleep(time.Minute)
 		has(7)
 	})
 }

@@ -3,14 +3,15 @@ package configops
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/filter"
+	"consul.internal/internal/version"
 	"consul.internal/internal/warning"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
@@ -26,18 +27,7 @@ import (
 func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.ConfigApplyReply, error) {
 	in = in.Unguarded()
 	if !s.IsPrimary() {
-		out, err := backend.Forward(ctx, s.Backend, rpc.ConfigApply, in.Guarded())
-		if err == nil && out.Done && in.Put.IsPolicy() {
-			v, _ := s.Filter(ctx, in.Target)                       // on error v is nil, and the warnings omit agent names
-			s.OutdatedAgents(&out.Warnings, v, "traffic policies") // the primary cannot warn about this datacenter's agents
-			if in.Put.HasThreshold() {
-				s.AgentsBelow(&out.Warnings, v, capability.Threshold, "LastResortBelow")
-			}
-			if in.Put.Everywhere() {
-				s.AgentsBelow(&out.Warnings, v, capability.Continuity, "Everywhere")
-			}
-		}
-		return out, err
+		return backend.Forward(ctx, s.Backend, rpc.ConfigApply, in.Guarded())
 	}
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
@@ -161,20 +151,7 @@ func (s *Ops) surroundings(v *authz.Filter) configentry.Surroundings {
 // warnings returns warnings about settings that have no effect in e, which was just written.
 func (s *Ops) warnings(v *authz.Filter, e *configentry.Entry) warning.List {
 	list := e.WarningsIn(s.surroundings(v))
-	if e.IsPolicy() {
-		s.OutdatedWarning(&list, v, "traffic policies")
-	}
-	if e.HasThreshold() {
-		s.AgentsBelow(&list, v, capability.Threshold, "LastResortBelow")
-	}
-	switch {
-	case e.Everywhere():
-		s.AgentsBelow(&list, v, capability.Continuity, "Everywhere")
-	case e.IsNetworks():
-		s.AgentsBelow(&list, v, capability.Continuity, "client networks")
-	case e.Active:
-		s.OutdatedWarning(&list, v, "splitters, PrioritizeByLocality and LoadBalancer")
-	case e.Waits():
+	if e.Waits() {
 		list.Addf("%s %.100q does not yet split, place or balance connections: write it again when all servers run release 0.3.0",
 			e.Kind, e.Name)
 	}
@@ -206,6 +183,9 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 			return nil, err
 		}
 	}
+	if replicates := in.DataID != ""; replicates && !in.WithNetworks {
+		return nil, fmt.Errorf("a server of the secondary datacenter runs an unsupported release: %s", version.UpgradeAdvice)
+	}
 	wanted, err := filter.New[*configentry.Entry](in.Filter)
 	if err != nil {
 		return nil, err
@@ -218,12 +198,6 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 			if out.HasZones = len(zones) > 0; out.HasZones {
 				index = max(index, changed)
 			}
-		}
-		if in.Kind == "" && !in.WithPolicies {
-			out.Entries = slices.DeleteFunc(out.Entries, (*configentry.Entry).IsPolicy)
-		}
-		if in.Kind == "" && !in.WithNetworks {
-			out.Entries = slices.DeleteFunc(out.Entries, (*configentry.Entry).IsNetworks)
 		}
 		out.Entries = authz.Readable(v, out.Entries, v.Entry)
 		out.Entries, err = filter.Slice(wanted, out.Entries)

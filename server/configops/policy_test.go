@@ -39,10 +39,7 @@ func TestPolicyWaitsForUpgrade(t *testing.T) {
 		} {
 			cfg.ConfigEntries = append(cfg.ConfigEntries, servertest.Entry(t, text))
 		}
-		outdated := func(capability.Level) (agents, datacenters []string) {
-			return []string{"c1", "c2", "c3", "c4", "c5"}, []string{"dc2"}
-		}
-		s, st, upgrade := servertest.BesideOldServer(t, cfg, server.Deps{Outdated: outdated})
+		s, st, upgrade := servertest.BesideOldServer(t, cfg, server.Deps{})
 		servertest.Background(t, s.Entries.BootstrapConfig)
 		write := &rpc.ConfigApplyRequest{Put: servertest.Entry(t, webPolicy)}
 		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, write)
@@ -54,10 +51,7 @@ func TestPolicyWaitsForUpgrade(t *testing.T) {
 			t.Errorf("before the upgrade: %s", got)
 		}
 		upgrade()
-		warnings := fmt.Sprint(servertest.Do(t, s, rpc.ConfigApply, write).Warnings)
-		if !strings.Contains(warnings, "upgraded: c1, c2, c3 and 2 more") || !strings.Contains(warnings, "upgraded: dc2") {
-			t.Errorf("warnings: %s", warnings)
-		}
+		servertest.Do(t, s, rpc.ConfigApply, write)
 		time.Sleep(3 * time.Second)
 		if got := fmt.Sprint(stored(st)); got != "[mesh/mesh traffic-policy/a traffic-policy/web]" {
 			t.Errorf("after the upgrade: %s", got)
@@ -71,17 +65,18 @@ func TestPolicyReplication(t *testing.T) {
 		for _, text := range []string{webPolicy, `{"Kind":"mesh"}`} {
 			servertest.Do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
 		}
-		if got := names(t, primary, ""); got != "mesh/mesh" {
-			t.Errorf("the request of release 0.2.0 lists %s", got)
+		old := &rpc.ConfigListRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{DataID: original.State().Cluster().ID}}, WithPolicies: true}
+		if _, err := rpc.Call(t.Context(), primary, rpc.ConfigList, old); !strings.Contains(fmt.Sprint(err), "to 0.6.0 first") {
+			t.Errorf("a secondary of release 0.3.0 gets %v, want the advice to upgrade", err)
 		}
 		s, st, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
 		servertest.Background(t, s.Replicator.Replicate)
 		time.Sleep(time.Minute)
-		if got, status := fmt.Sprint(stored(st)), s.Replicator.Replications(); got != "[mesh/mesh]" || !status[0].Current {
+		if got, status := fmt.Sprint(stored(st)), s.Replicator.Replications(); got != "[mesh/mesh]" || !strings.Contains(status[0].Error, "upgrade all servers") {
 			t.Errorf("before the upgrade: %s, %+v", got, status)
 		}
 		upgrade()
-		time.Sleep(6 * time.Second)
+		time.Sleep(time.Minute)
 		policy := func(st *store.Store) *configentry.Entry {
 			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "web")
 		}
@@ -157,7 +152,7 @@ func TestEverywhereWaitsForUpgrade(t *testing.T) {
 		copied := func(st *store.Store) *configentry.Entry {
 			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "*")
 		}
-		if time.Sleep(time.Minute); !copied(st).Leads() || copied(st).Everywhere() || !s.Replicator.Replications()[0].Current {
+		if time.Sleep(time.Minute); copied(st) != nil || s.Replicator.Replications()[0].Current {
 			t.Errorf("a datacenter that has joined with an old server has %+v", copied(st))
 		}
 		upgrade()
@@ -173,9 +168,7 @@ type release3 struct{ rpc.Caller }
 func (r release3) Call(ctx context.Context, method string, in, out any) error {
 	if write, ok := in.(*rpc.ConfigApplyRequest); ok {
 		old := *write
-		if old.Newer = nil; old.Put.Everywhere() {
-			old.Put = old.Put.WithoutEverywhere()
-		}
+		old.Newer = nil
 		in = &old
 	}
 	return r.Caller.Call(ctx, method, in, out)
@@ -188,7 +181,7 @@ func TestOldPrimaryDoesNotDropEverywhere(t *testing.T) {
 			server.Deps{Remote: release3{primary}})
 		in := &rpc.ConfigApplyRequest{Put: servertest.Entry(t, `{"Kind":"traffic-policy","Name":"*","Failover":["dc2"],"Everywhere":true}`)}
 		_, err := rpc.Call(t.Context(), s, rpc.ConfigApply, in)
-		if !strings.Contains(fmt.Sprint(configentry.ExplainOldServer(err)), "before 0.4.0") || stored(st) != nil {
+		if !strings.Contains(fmt.Sprint(configentry.ExplainOldServer(err)), "before 0.5.0") || stored(st) != nil {
 			t.Errorf("got %v, and the primary has %v", err, stored(st))
 		}
 		if servertest.Do(t, primary, rpc.ConfigApply, in.Guarded()); st.State().Snapshot().Level() != capability.Continuity {

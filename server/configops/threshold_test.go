@@ -55,7 +55,7 @@ func TestThresholdWaitsForUpgrade(t *testing.T) {
 		copied := func(st *store.Store) *configentry.Entry {
 			return st.State().ConfigEntries().Set().Get(configentry.KindTrafficPolicy, "web")
 		}
-		if time.Sleep(time.Minute); !copied(st).Leads() || copied(st).HasThreshold() {
+		if time.Sleep(time.Minute); copied(st) != nil || s.Replicator.Replications()[0].Current {
 			t.Errorf("a datacenter that has joined with an old server has %+v", copied(st))
 		}
 		upgrade()
@@ -72,9 +72,6 @@ func (r release4) Call(ctx context.Context, method string, in, out any) error {
 	if write, ok := in.(*rpc.ConfigApplyRequest); ok {
 		old := *write
 		old.Threshold = nil
-		if old = *old.Unguarded(); old.Put.HasThreshold() {
-			old.Put = old.Put.WithoutThreshold()
-		}
 		in = &old
 	}
 	return r.Caller.Call(ctx, method, in, out)

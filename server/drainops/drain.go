@@ -63,24 +63,15 @@ func (s *Ops) start(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainReply,
 		return nil, err
 	}
 	s.logDrain("a drain has started", d)
-	v, _ := s.Filter(ctx, in.Target) // on error v is nil, and the warnings omit agent names
-	return &rpc.DrainReply{Drain: d, Warnings: s.warnings(v, d)}, nil
+	return &rpc.DrainReply{Drain: d, Warnings: s.warnings(d)}, nil
 }
 
-// warnings returns the reasons why d may currently have no effect.
-func (s *Ops) warnings(v *authz.Filter, d *catalog.Drain) (list warning.List) {
-	if !s.Store.State().InheritsNames(d) {
-		// Warn if d matches nothing. The warning is skipped if the instances were stopped during an earlier drain.
-		list = s.unmatched(d)
+// warnings warns if d matches nothing, unless its instances were stopped during an earlier drain.
+func (s *Ops) warnings(d *catalog.Drain) warning.List {
+	if s.Store.State().InheritsNames(d) {
+		return nil
 	}
-	s.OutdatedWarning(&list, v, "drains")
-	if d.Node() != "" {
-		s.AgentsBelow(&list, v, capability.Continuity, "the drain of a node")
-		if _, remote := s.Outdated(capability.Continuity); len(remote) > 0 {
-			list.Addf("these datacenters run an earlier release, and ignore the drain of a node: %s", backend.SomeOf(remote))
-		}
-	}
-	return list
+	return s.unmatched(d)
 }
 
 // unmatched returns a warning for each selector of d that matches no instance.

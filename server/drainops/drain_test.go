@@ -118,14 +118,11 @@ func TestDrainRefusalsAndWarnings(t *testing.T) {
 }
 
 func TestDrainWaitsForUpgrade(t *testing.T) {
-	outdated := func(capability.Level) (agents, datacenters []string) { return []string{"c1"}, nil }
-	s, _, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{Outdated: outdated})
+	s, _, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
 	servertest.Denied(t, s, rpc.DrainPreview, servertest.DrainOfZone(""), fault.Conflict, "upgrade all servers first")
 	servertest.Denied(t, s, rpc.DrainStart, servertest.DrainOfZone(""), fault.Conflict, "upgrade all servers first")
 	upgrade()
-	if warnings := fmt.Sprint(servertest.Do(t, s, rpc.DrainStart, servertest.DrainOfZone("")).Warnings); !strings.Contains(warnings, "upgraded: c1") {
-		t.Errorf("warnings: %s", warnings)
-	}
+	servertest.Do(t, s, rpc.DrainStart, servertest.DrainOfZone(""))
 }
 
 func TestDrainBesideOldServerWarns(t *testing.T) {

@@ -44,7 +44,7 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 	}
 	effects := s.effects(d)
 	p := catalog.DrainPreview{Datacenter: s.Config.Datacenter, Affected: len(effects)}
-	warnings := s.warnings(v, d)
+	warnings := s.warnings(d)
 	services := make([]string, len(effects))
 	for i, e := range effects {
 		services[i] = e.Service

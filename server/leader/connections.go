@@ -63,7 +63,7 @@ func (c *Connections) Run(ctx context.Context) {
 		} else if blind++; blind < maxBlindRounds {
 			continue
 		} else {
-			// Report no agents: they may be connected to the server that did not reply, for example because it runs release 0.3.0.
+			// Report no agents: they may be connected to the server that did not reply.
 			unseen = nil
 		}
 		before := missing
@@ -91,10 +91,10 @@ func (c *Connections) unseen(ctx context.Context, clients []Member) ([]Member, b
 	ctx, cancel := context.WithTimeout(ctx, connectionsTimeout)
 	defer cancel()
 	var (
-		wg              sync.WaitGroup
-		mu              sync.Mutex
-		seen            = make(map[string]bool, len(clients))
-		failed, unnamed bool
+		wg     sync.WaitGroup
+		mu     sync.Mutex
+		seen   = make(map[string]bool, len(clients))
+		failed bool
 	)
 	for _, server := range c.Servers() {
 		wg.Go(func() {
@@ -105,15 +105,13 @@ func (c *Connections) unseen(ctx context.Context, clients []Member) ([]Member, b
 				failed = true
 				return
 			}
-			unnamed = unnamed || out.Unnamed > 0
 			for _, name := range out.Nodes {
 				seen[name] = true
 			}
 		})
 	}
 	wg.Wait()
-	// Agents before release 0.3.0 (m.Pings is false) do not send their name, so any unnamed connection may be theirs.
-	return slices.DeleteFunc(clients, func(m Member) bool { return seen[catalog.Fold(m.Name)] || (unnamed && !m.Pings) }), !failed
+	return slices.DeleteFunc(clients, func(m Member) bool { return seen[catalog.Fold(m.Name)] }), !failed
 }
 
 // isPassing reports whether a member's serfHealth check is passing. The leader detects a dead agent long before gossip does.

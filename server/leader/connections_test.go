@@ -33,10 +33,10 @@ func (s *listingServer) Call(_ context.Context, _ string, _, out any) error {
 	return s.err
 }
 
-func (s *listingServer) set(err error, unnamed int, nodes ...string) {
+func (s *listingServer) set(err error, nodes ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.err, s.reply = err, rpc.ConnectedReply{Nodes: nodes, Unnamed: unnamed}
+	s.err, s.reply = err, rpc.ConnectedReply{Nodes: nodes}
 }
 
 // runConnections starts a leader with one follower. The catalog has every member as passing, but for one that is named "dead".
@@ -74,7 +74,6 @@ func TestConnections(t *testing.T) {
 		for _, step := range []struct {
 			name            string
 			err             error
-			unnamed         int
 			connected, want []string
 			seconds         time.Duration
 		}{
@@ -83,12 +82,11 @@ func TestConnections(t *testing.T) {
 			{name: "a short gap", seconds: 15},
 			{name: "a long gap", seconds: 10, want: []string{"New", "old"}},
 			{name: "a late reply", err: late, seconds: 5, want: []string{"New", "old"}},
-			{name: "a session without a name", unnamed: 1, seconds: 5, want: []string{"New"}},
 			{name: "a server of release 0.3.0", err: unknown, seconds: 60},
 			{name: "that server is upgraded", seconds: 15},
 			{name: "one has returned", connected: []string{"new"}, seconds: 10, want: []string{"old"}},
 		} {
-			follower.set(step.err, step.unnamed, step.connected...)
+			follower.set(step.err, step.connected...)
 			time.Sleep(step.seconds * time.Second)
 			var got []string
 			for _, a := range c.Disconnected() {

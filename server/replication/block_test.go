@@ -21,7 +21,7 @@ func blocking(secret, accessor string) *rpc.ACLBlockRequest {
 
 func TestBlockRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, false)
+		f := federate(t, false)
 		own := servertest.Do(t, f.first, rpc.ACLTokenGet, &rpc.ACLTokenGetRequest{ReadOptions: servertest.Asking(servertest.Master)}).Token.AccessorID
 		for _, s := range []servertest.Site{f.first, f.secondary} {
 			servertest.Denied(t, s, rpc.ACLBlock, blocking(servertest.Master, strings.ToUpper(own)), fault.Invalid, "cannot block itself")
@@ -43,7 +43,7 @@ func TestBlockRefusals(t *testing.T) {
 // TestBlockIsLocal checks that a block in the primary does not reach a secondary that asks it for the token.
 func TestBlockIsLocal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, false)
+		f := federate(t, false)
 		servertest.Do(t, f.first, rpc.ACLBlock, blocking(servertest.Master, f.token.AccessorID))
 		servertest.Denied(t, f.first, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: servertest.By(f.token.SecretID)}, fault.Denied, "is blocked")
 		f.want("blocked in the primary", true, false)
@@ -53,7 +53,7 @@ func TestBlockIsLocal(t *testing.T) {
 // TestBlockOfUnseenToken blocks a token that the secondary learns of only afterwards.
 func TestBlockOfUnseenToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, false)
+		f := federate(t, false)
 		for _, use := range []func(secret string) error{
 			func(secret string) error {
 				return f.secondary.Authorize(t.Context(), servertest.By(secret), acl.Operator, "", acl.Read)
@@ -77,7 +77,7 @@ func TestBlockOfUnseenToken(t *testing.T) {
 func TestBlockLifetime(t *testing.T) {
 	for _, copyTokens := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			f := federate(t, false, copyTokens)
+			f := federate(t, copyTokens)
 			ctx, cancel := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
 			defer wg.Wait()
@@ -118,7 +118,7 @@ func TestBlockLifetime(t *testing.T) {
 // TestBlockInFormerSecondary checks that a primary with the data of a secondary keeps its blocks, also for unknown tokens.
 func TestBlockInFormerSecondary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, true)
+		f := federate(t, true)
 		servertest.Do(t, f.secondary, rpc.ACLBlock, blocking(servertest.Master, f.token.AccessorID))
 		servertest.Do(t, f.secondary, rpc.ACLBlock, blocking(servertest.Master, servertest.N1ID))
 		next := servertest.OpenPrimary(t, servertest.Master)

@@ -23,8 +23,6 @@ const (
 	// retryAway is the maximum backoff while the primary is unreachable. It is shorter than retryMax, because these retries put no
 	// load on the primary, and a long backoff would delay revocations (rule G12 in test/judge).
 	retryAway = 4 * time.Second
-	// upgradeInterval is how often a secondary retries objects that it skipped because some server's release is too old for them.
-	upgradeInterval = 5 * time.Second
 )
 
 // puller replicates from one primary, until a promotion or the loss of leadership.
@@ -33,11 +31,9 @@ type puller struct {
 	// needed ends the pause of a kind after a failure, because objects of another kind link to it. It is nil during a promotion.
 	needed map[promotion.Kind]chan struct{}
 
-	// Only pullEntries uses the fields below.
-	partial bool // the last reply came through a server that does not support traffic policies
-	skipped bool // the last pull skipped traffic policies, because a local server does not support them
 	// zones, if non-nil, delays the replication of DNS zones and TSIG keys until the primary has a zone. This saves two blocking
 	// queries per datacenter. The channel is closed and set to nil when a config entry reply reports the first zone.
+	// Only pullEntries uses it.
 	zones chan struct{}
 }
 

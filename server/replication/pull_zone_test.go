@@ -135,12 +135,6 @@ func TestHiddenZonesAreNotDeleted(t *testing.T) {
 		if err != nil || !filter.Zone("a.example.") || filter.Zone("b.example.") {
 			t.Errorf("the filter is wrong: %v", err)
 		}
-		for _, verbatim := range []bool{false, true} {
-			out := servertest.Do(t, primary, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}, Verbatim: verbatim})
-			if strings.Contains(out.Policies[0].Rules, "dns_zone") != verbatim {
-				t.Errorf("verbatim=%v: %s", verbatim, out.Policies[0].Rules)
-			}
-		}
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
 	"consul.internal/internal/sleep"
+	"consul.internal/internal/version"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
@@ -57,6 +58,11 @@ func (s *Replicator) CheckData(t rpc.Target) error {
 func errOtherData(primary string) error {
 	return fault.Newf(fault.Conflict, "the primary datacenter %[1]s does not hold the data that this datacenter has copied from it: "+
 		"restore its snapshot there, or run \"consul federation accept %[2]s\" here to replace the copies", primary, shell.Args(primary))
+}
+
+func errOldPrimary(primary string) error {
+	return fault.Newf(fault.Unavailable, "a server of the primary datacenter %s, or on the way there, runs an unsupported release: %s",
+		primary, version.UpgradeAdvice)
 }
 
 // primaryStatus names the primary datacenter. A consistent request also gets the ID of the local data.
@@ -114,9 +120,7 @@ func (p *Source) ask(ctx context.Context) (*rpc.PrimaryReply, error) {
 	in := &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Target: to, Consistency: rpc.Consistent}}
 	out, err := rpc.Call(ctx, p.s.Remote, rpc.StatusPrimary, in)
 	if err == nil && out.DataID == "" && p.Expected() != "" {
-		return nil, fault.Newf(fault.Unavailable,
-			"the primary datacenter %s runs release 0.2.0 or older, which this server cannot replicate from: upgrade its servers",
-			to.Datacenter)
+		return nil, errOldPrimary(to.Datacenter)
 	}
 	return out, err
 }

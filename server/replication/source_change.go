@@ -50,12 +50,8 @@ func (p *Source) noteReply(ctx context.Context, meta *rpc.ReadMeta, before *prog
 		return nil
 	}
 	cluster := meta.DataCluster
-	if cluster == "" { // a server of release 0.3.0 has answered or relayed
-		stats, err := rpc.Call(ctx, p.s.Remote, rpc.RaftStats, &rpc.RaftStatsRequest{Target: rpc.Target{Datacenter: p.s.Primary()}})
-		if err != nil {
-			return err
-		}
-		cluster = stats.ClusterID
+	if cluster == "" { // without it, a rebuilt primary would go unnoticed
+		return errOldPrimary(p.s.Primary())
 	}
 	if err := p.noteCluster(ctx, cluster); err != nil || meta.DataIndex == 0 {
 		return err

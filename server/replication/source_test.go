@@ -28,7 +28,6 @@ type primaryLink struct {
 	mu      sync.Mutex
 	to      servertest.Site
 	earlier bool // behave like release 0.2.0
-	silent  bool // behave like release 0.3.0; it is set before the first call
 	lost    context.Context
 	lose    context.CancelFunc
 }
@@ -61,9 +60,6 @@ func (l *primaryLink) Call(ctx context.Context, method string, in, out any) erro
 	if reply, ok := out.(*rpc.PrimaryReply); ok && earlier {
 		reply.DataID = ""
 	}
-	if meta := rpc.DataChecked(out); meta != nil && l.silent {
-		meta.DataCluster, meta.DataIndex = "", 0
-	}
 	return err
 }
 
@@ -77,12 +73,12 @@ type federated struct {
 	stop             func()
 }
 
-func federate(t *testing.T, earlier, copyTokens bool, changes ...func(*federated)) *federated {
+func federate(t *testing.T, copyTokens bool, changes ...func(*federated)) *federated {
 	f := &federated{t: t, first: servertest.OpenPrimary(t, servertest.Master), dir: t.TempDir()}
 	for _, change := range changes {
 		change(f)
 	}
-	f.link.connect(f.first, earlier)
+	f.link.connect(f.first, false)
 	p := servertest.Policy(t, f.first, "kept", `operator = "read"`)
 	servertest.Do(t, f.first, rpc.ACLRoleSet, &rpc.ACLRoleSetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Role{Name: "kept"}})
 	set := acl.Token{Policies: []acl.Link{{ID: p.ID}}}
@@ -165,7 +161,7 @@ func TestEmptyPrimaryIsRestored(t *testing.T) {
 	for name, secret := range map[string]string{"same replication token": servertest.Master, "unknown replication token": otherMaster} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := federate(t, false, true)
+				f := federate(t, true)
 				for range 2 { // the second archive is that of a restored cluster
 					archive := f.link.to.Save(t)
 					empty := servertest.OpenPrimary(t, secret)
@@ -189,7 +185,7 @@ func TestEmptyPrimaryIsRestored(t *testing.T) {
 
 func TestEmptyPrimaryIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, true)
+		f := federate(t, true)
 		if replicates, err := f.accept(servertest.Master, "dc1"); replicates || err != nil {
 			t.Errorf("accepting the unchanged primary: %v, %v", replicates, err)
 		}
@@ -224,7 +220,7 @@ func TestEmptyPrimaryIsAccepted(t *testing.T) {
 // the new primary can accept it and do nothing else before.
 func TestEmptyPrimaryWithoutTokenReplication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, false)
+		f := federate(t, false)
 		f.link.connect(servertest.OpenPrimary(t, otherMaster), false)
 		f.want("empty primary", true, true)
 		authorize := func() error {
@@ -248,7 +244,7 @@ func TestEmptyPrimaryWithoutTokenReplication(t *testing.T) {
 // TestNoBootstrapThroughSecondary checks that only the empty primary itself hands out a management token.
 func TestNoBootstrapThroughSecondary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, true)
+		f := federate(t, true)
 		servertest.Denied(t, f.secondary, rpc.ACLBootstrap, &rpc.ACLBootstrapRequest{}, fault.Denied, "reset index")
 		empty := servertest.OpenPrimary(t, "")
 		f.link.connect(empty, false)
@@ -259,7 +255,7 @@ func TestNoBootstrapThroughSecondary(t *testing.T) {
 
 func TestEmptyPrimaryKeepsMeshRoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, true)
+		f := federate(t, true)
 		domain := func(s servertest.Site) string {
 			return servertest.Do(t, s, rpc.CARoots, &rpc.CARootsRequest{Create: true}).Roots.TrustDomain
 		}
@@ -282,40 +278,10 @@ func TestEmptyPrimaryKeepsMeshRoots(t *testing.T) {
 	})
 }
 
-// TestPrimaryOfEarlierRelease starts with copies that were made from release 0.2.0, which has no data IDs. Once the secondary knows an
-// ID, it refuses a primary of that release.
-func TestPrimaryOfEarlierRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, true, true)
-		before := f.secondary.Save(t)
-		restored := servertest.OpenPrimary(t, servertest.Master)
-		restored.Restore(t, f.first.Save(t))
-		f.link.connect(restored, true)
-		f.want("a primary that never had an ID", true, false)
-
-		f.link.connect(f.first, false)
-		time.Sleep(3 * time.Second)
-		f.link.connect(servertest.OpenPrimary(t, servertest.Master), false)
-		f.want("empty, just after an upgrade", true, true)
-		f.secondary.Restore(t, before)
-		f.want("the secondary restored an archive without the ID", true, true)
-
-		f.link.connect(f.first, true)
-		f.want("gone back to release 0.2.0", true, true)
-		const advice = "runs release 0.2.0 or older"
-		if _, err := f.accept(servertest.Master, "dc1"); err == nil || !strings.Contains(err.Error(), advice) {
-			t.Errorf("accept(dc1) = %v, want an error with %q", err, advice)
-		}
-		f.link.connect(f.first, false)
-		f.want("upgraded again", true, false)
-		f.follows(f.first, "new")
-	})
-}
-
 // TestPromotedSecondary checks that a secondary follows another one that has become the primary.
 func TestPromotedSecondary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, true)
+		f := federate(t, true)
 		promoted := servertest.OpenPrimary(t, servertest.Master)
 		promoted.Restore(t, f.secondary.Save(t))
 		f.link.connect(promoted, false)
@@ -368,19 +334,10 @@ func (f *federated) rebuildFromOlderSnapshot() {
 	time.Sleep(2 * time.Minute)
 }
 
-func TestRebuiltPrimaryOfEarlierRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, true, func(f *federated) { f.link.silent = true })
-		f.wantProblems()
-		f.rebuildFromOlderSnapshot()
-		f.wantProblems("has replaced or deleted copies")
-	})
-}
-
 // TestRestoreAfterLeaderForgotTheCluster has a leader that does not know the primary's former cluster, as during an upgrade.
 func TestRestoreAfterLeaderForgotTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, true)
+		f := federate(t, true)
 		archive := f.first.Save(t)
 		f.follows(f.first, "later")
 		f.stop()
@@ -399,7 +356,7 @@ func TestRestoreAfterLeaderForgotTheCluster(t *testing.T) {
 
 func TestCopiesStayUntilTheyAreSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := federate(t, false, true)
+		f := federate(t, true)
 		if err := errors.Join(os.Remove(f.dir), os.WriteFile(f.dir, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -435,5 +392,22 @@ func TestLaterIndexDoesNotBlock(t *testing.T) {
 				t.Errorf("the read with index %d of cluster %q has waited for its time limit", index, cluster)
 			}
 		}
+	})
+}
+
+func TestPrimaryOfUnsupportedRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := federate(t, true)
+		f.link.connect(servertest.OpenPrimary(t, servertest.Master), false)
+		f.want("an empty primary", true, true)
+		f.link.connect(f.first, true)
+		f.want("gone back to release 0.2.0", true, true)
+		const advice = "to 0.6.0 first"
+		if _, err := f.accept(servertest.Master, "dc1"); err == nil || !strings.Contains(err.Error(), advice) {
+			t.Errorf("accept(dc1) = %v, want an error with %q", err, advice)
+		}
+		f.link.connect(f.first, false)
+		f.want("upgraded again", true, false)
+		f.follows(f.first, "new")
 	})
 }

@@ -106,7 +106,7 @@ func unreplicatedSets(ours, theirs *dnszone.Zone, since, copied uint64) []unrepl
 func (s *Replicator) askToOvertake(ctx context.Context, ours *dnszone.Zone) error {
 	in := &rpc.ZoneSourceRequest{Target: s.PrimaryReadOptions(0).Target, Zone: ours.Name, Above: ours.Mark()}
 	_, err := rpc.Call(ctx, &s.source, rpc.ZoneOvertake, in)
-	if errors.Is(err, fault.Denied) || errors.Is(err, fault.NotFound) { // NotFound: the primary runs release 0.3.0
+	if errors.Is(err, fault.Denied) || errors.Is(err, fault.NotFound) {
 		s.Log.Warn("the primary has not raised the serial of a DNS zone above this datacenter's; force a transfer at its secondary name servers",
 			zap.String("zone", dnszone.Display(ours.Name)), zap.Error(err))
 		return nil

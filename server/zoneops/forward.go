@@ -8,7 +8,6 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
-	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/upstream"
 	"consul.internal/server/authz"
@@ -53,5 +52,4 @@ func (s *Ops) warnOfForward(list *warning.List, v *authz.Filter, z *dnszone.Zone
 	if encrypted && plain {
 		list.Addf("some servers of the zone are encrypted and others are not, so its names may travel as plain text")
 	}
-	s.AgentsBelow(list, v, capability.Continuity, "forwarded zones")
 }

@@ -165,7 +165,6 @@ func (s *Ops) zoneWarnings(v *authz.Filter, p *dnszone.Patch, z *dnszone.Zone) (
 		s.warnOfForward(&list, v, z)
 	}
 	if p.Base == 0 {
-		s.OutdatedAgents(&list, v, "DNS zones")
 		warnHidden(&list, v, all, z.Name)
 	}
 	return list

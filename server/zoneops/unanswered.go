@@ -13,7 +13,6 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
-	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -64,17 +63,14 @@ func (s *Ops) unanswered(ctx context.Context, in *rpc.UnansweredRequest) (*rpc.U
 	return s.unansweredAnywhere(ctx, v, in.Token, zones), nil
 }
 
-// warnUnanswered warns about the agents that will not answer for z. It skips outdated local agents, which warnOfForward has already
-// reported.
+// warnUnanswered warns about the agents that will not answer for z.
 func (s *Ops) warnUnanswered(ctx context.Context, to *warning.List, v *authz.Filter, token string, z *dnszone.Zone) {
 	out := s.unansweredAnywhere(ctx, v, token, []*dnszone.Zone{z})
 	if len(out.NotAsked) > 0 {
 		to.Addf(`could not check whether all agents answer the zone; run "consul doctor" later: %s`, backend.SomeOf(out.NotAsked))
 	}
 	for _, u := range out.Zones {
-		if u.Lacks != rpc.LacksRelease || u.Datacenter != s.Config.Datacenter {
-			to.Addf("%s: %s", u.Problem(), u.Remedy())
-		}
+		to.Addf("%s: %s", u.Problem(), u.Remedy())
 	}
 }
 
@@ -85,7 +81,7 @@ func (s *Ops) causesOf(zones []*dnszone.Zone, datacenter string) (all []rpc.Zone
 		first := len(all)
 		add := func(lacks rpc.Lack, service string) {
 			c := rpc.ZoneCause{Zone: dnszone.Display(z.Name), Lacks: lacks, Service: service}
-			if (s.Config.ACL.Enabled || lacks == rpc.LacksRelease) && !slices.Contains(all[first:], c) {
+			if s.Config.ACL.Enabled && !slices.Contains(all[first:], c) {
 				all = append(all, c)
 			}
 		}
@@ -93,7 +89,6 @@ func (s *Ops) causesOf(zones []*dnszone.Zone, datacenter string) (all []rpc.Zone
 			add(rpc.LacksZone, "")
 			continue
 		}
-		add(rpc.LacksRelease, "")
 		add(rpc.LacksToken, "")
 		for _, text := range z.Settings.Forward.In(datacenter) {
 			to, _ := dnszone.ParseServer(text) // validated when the zone was written
@@ -141,12 +136,8 @@ func (s *Ops) unansweredHere(ctx context.Context, v *authz.Filter, in rpc.Unansw
 	ctx, cancel := context.WithTimeout(ctx, peerWait)
 	defer cancel()
 	var peers []rpc.Caller
-	var outdated []string
 	if !in.Local && s.Config.ACL.Enabled && len(in.Causes) > 0 {
 		peers = s.Peers()
-	}
-	if !in.Local {
-		outdated, _ = s.Outdated(capability.Continuity)
 	}
 	in.Local = true
 	replies := make([]*rpc.UnansweredReply, len(peers)+1)
@@ -154,7 +145,7 @@ func (s *Ops) unansweredHere(ctx context.Context, v *authz.Filter, in rpc.Unansw
 	for i, peer := range peers {
 		wg.Go(func() { replies[i] = askUnanswered(ctx, peer, "a server of "+s.Config.Datacenter, &in) })
 	}
-	replies[len(peers)] = s.ownUnanswered(ctx, v, in.Causes, outdated)
+	replies[len(peers)] = s.ownUnanswered(ctx, v, in.Causes)
 	wg.Wait()
 	return joinUnanswered(replies)
 }
@@ -178,9 +169,8 @@ func askUnanswered(ctx context.Context, c rpc.Caller, who string, in *rpc.Unansw
 // agentGroup is a set of agents whose DNS tokens have the same ACL rules.
 type agentGroup struct {
 	view.Filter
-	outdated bool
-	agents   int
-	quoted   []string
+	agents int
+	quoted []string
 }
 
 func (g *agentGroup) lacks(c rpc.ZoneCause) bool {
@@ -191,8 +181,6 @@ func (g *agentGroup) lacks(c rpc.ZoneCause) bool {
 		return g.HidesForwarded
 	case rpc.LacksService:
 		return !g.HidesForwarded && g.Service != nil && !g.Service(c.Service)
-	case rpc.LacksRelease:
-		return g.outdated
 	}
 	return false
 }
@@ -213,13 +201,13 @@ func (s *Ops) agentGroups(ctx context.Context, v *authz.Filter) (groups []*agent
 	return groups
 }
 
-// ownUnanswered matches causes against this server, its connected agents and the outdated agents. It asks no other server.
-func (s *Ops) ownUnanswered(ctx context.Context, v *authz.Filter, causes []rpc.ZoneCause, outdated []string) *rpc.UnansweredReply {
+// ownUnanswered matches causes against this server and its connected agents. It asks no other server.
+func (s *Ops) ownUnanswered(ctx context.Context, v *authz.Filter, causes []rpc.ZoneCause) *rpc.UnansweredReply {
 	out := new(rpc.UnansweredReply)
 	if len(causes) == 0 {
 		return out
 	}
-	groups := append(s.agentGroups(ctx, v), &agentGroup{outdated: true, agents: len(outdated), quoted: firstNodes(v.QuotedNodes(outdated))})
+	groups := s.agentGroups(ctx, v)
 	for _, c := range causes {
 		if ctx.Err() != nil {
 			out.NotAsked = []string{fmt.Sprintf("a server of %s has had no time for all zones", s.Config.Datacenter)}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -25,7 +24,6 @@ func TestUnansweredWithEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := servertest.OpenAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.ACL = backend.ACL{Enabled: true, DefaultAllow: true}
-			d.Outdated = func(capability.Level) (_, _ []string) { return []string{"old"}, nil }
 			d.Peers = func() []rpc.Caller { return []rpc.Caller{earlierServer{}} }
 		})
 		forward := &dnszone.Settings{Forward: dnszone.Forward{Servers: []string{"127.0.0.1:5300"}}}
@@ -35,7 +33,7 @@ func TestUnansweredWithEarlierRelease(t *testing.T) {
 			}
 		}
 		out, err := rpc.Call(t.Context(), s.TrustedCaller(), rpc.ZoneUnanswered, new(rpc.UnansweredRequest))
-		const want = "&{[{{ad.example release } dc1 1 [old] false}] [a server of dc1 runs an earlier release]}"
+		const want = "&{[] [a server of dc1 runs an earlier release]}"
 		if got := fmt.Sprint(out); err != nil || got != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}

@@ -37,9 +37,6 @@ func TestRollingRebootsAfterUpgrade(t *testing.T) {
 		t.Skip("needs the binary of the former release: make test-cluster FORMER=/path/to/consul")
 	}
 	l := enrolled(t, *former)
-	if harness.Release(t, *former) == 4 { // as docs/guides/upgrade.md says
-		l.servers[0].command(*former, "operator", "autopilot", "set-config", "-min-quorum=3")
-	}
 	for _, a := range append(l.followers(), l.leader(), l.clients[0]) {
 		a.end(syscall.SIGUSR2)
 		a.use(harness.Binary(t))

@@ -11,7 +11,6 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/backup"
-	"consul.internal/model/capability"
 	"consul.internal/model/condition"
 	"consul.internal/model/kv"
 	"consul.internal/model/roster"
@@ -38,7 +37,6 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Links: none[[]condition.Link], Problems: none[[]condition.FederationProblem],
 
 		Ping:         func(_, _ string) (push.Heard, bool) { return push.Heard{}, false },
-		Outdated:     func(capability.Level) (_, _ []string) { return nil, nil },
 		Dial:         func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
 		Heartbeat:    func(string, bool) {},
 		LacksHealth:  func(string) {},

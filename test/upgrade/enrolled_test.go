@@ -24,9 +24,6 @@ func TestRollingUpgradeEnrolled(t *testing.T) {
 	}
 	u := startFormerEnrolled(t, former)
 	spare := u.insist("fra1", "invite")
-	if harness.Release(t, former) == 4 { // as docs/guides/upgrade.md says
-		u.insist("fra1", "operator", "autopilot", "set-config", "-min-quorum=3")
-	}
 
 	u.restart("fra2", newer)
 	u.restart("shop", newer)

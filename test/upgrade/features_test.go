@@ -71,11 +71,11 @@ func (f upgradeFeature) storedAt(ctx context.Context, at *harness.Agent) error {
 func (u *upgradeCluster) try(try upgradeTry) {
 	u.t.Helper()
 	agents := u.agents()
-	at := agents[try.agent%len(agents)] // a release without the mesh has only the servers
+	at := agents[try.agent%len(agents)]
 	switch f := try.feature; {
 	case f.since <= u.former, u.upgraded() && u.runsNewer(at):
 		u.store(f, at)
-	case u.hadZones() && f.since == u.former+1:
+	case f.since == u.former+1:
 		want := fmt.Sprintf("0.%d.0", f.since)
 		if !u.runsNewer(at) {
 			want = http.StatusText(http.StatusBadRequest) // it does not know the field
@@ -148,17 +148,11 @@ func (u *upgradeCluster) refuses(f upgradeFeature, at *harness.Agent, want strin
 func (u *upgradeCluster) refusesNewData(leader int) {
 	u.t.Helper()
 	want := "on the servers of all datacenters"
-	if old := slices.IndexFunc(u.servers, func(s *lab.Process) bool { return !u.runsNewer(s.Agent) }); old >= 0 {
+	if slices.ContainsFunc(u.servers, func(s *lab.Process) bool { return !u.runsNewer(s.Agent) }) {
 		want = "on all servers"
-		const roots = "/v1/connect/ca/roots"
-		if status, _ := u.servers[old].Request(u.t, http.MethodGet, roots, nil); status == http.StatusNotFound { // a release before the mesh
-			if _, text := u.servers[leader].Request(u.t, http.MethodGet, roots, nil); !strings.Contains(text, "earlier release") {
-				u.t.Errorf("roots beside servers of the former release: %s", text)
-			}
-		}
 	}
 	for _, f := range upgradeFeatures() {
-		if (u.hadZones() && f.since > u.former) || (!u.hadZones() && f.name == "zone") {
+		if f.since > u.former {
 			u.refuses(f, u.servers[leader].Agent, want)
 		}
 	}

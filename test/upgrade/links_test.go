@@ -70,9 +70,6 @@ func startFormerLinks(t *testing.T, former, dnsRules string) *upgradeLinks {
 		return s
 	}
 	hub := start("hub", lab.RootToken)
-	if status, _ := hub.Request(t, http.MethodGet, "/v1/dns/zones", nil); status == http.StatusNotFound { // new in 0.3.0, as links are
-		t.Skip("the former release has no links")
-	}
 	insistPut(t, hub.Agent, "/v1/acl/policy", fmt.Sprintf(`{"Name":"dns","Rules":%q}`, dnsRules))
 	insistPut(t, hub.Agent, "/v1/acl/token", fmt.Sprintf(`{"SecretID":%q,"Policies":[{"Name":"dns"}]}`, branchToken))
 	for _, dc := range []string{"west", "east"} {

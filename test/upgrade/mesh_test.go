@@ -35,13 +35,9 @@ type meshAgent struct {
 
 func (m *upgradeMesh) agents() []*meshAgent { return []*meshAgent{m.old, m.newer, m.far} }
 
-// startMesh starts the agents and waits until all connections work. It returns nil if the former release has no mesh.
+// startMesh starts the agents and waits until all connections work.
 func (u *upgradeCluster) startMesh() *upgradeMesh {
 	t := u.t
-	if u.former < 2 {
-		t.Log("the former release has no mesh")
-		return nil
-	}
 	m := &upgradeMesh{
 		u: u, old: &meshAgent{name: "old", datacenter: "dc1"}, newer: &meshAgent{name: "new", datacenter: "dc1"},
 		far: &meshAgent{name: "far", datacenter: "dc2", args: []string{"-server", "-bootstrap-expect=1"}},
@@ -165,9 +161,6 @@ func (m *upgradeMesh) awaitRoutes(when string) {
 
 // startTraffic makes calls until stopTraffic is called. Each must end as its intention says.
 func (m *upgradeMesh) startTraffic() {
-	if m == nil {
-		return
-	}
 	ctx, cancel := context.WithCancel(m.u.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -202,9 +195,6 @@ func (m *upgradeMesh) stopTraffic() {
 
 // upgradeSecondary upgrades the server of dc2. The traffic pauses, because that agent is also a proxy.
 func (m *upgradeMesh) upgradeSecondary() {
-	if m == nil {
-		return
-	}
 	m.stopTraffic()
 	m.start(m.far, true)
 	m.awaitRoutes("after the upgrade of dc2")
@@ -213,9 +203,6 @@ func (m *upgradeMesh) upgradeSecondary() {
 
 // checkPushes checks that changed intentions, new endpoints and records reach all agents, whichever server they use.
 func (m *upgradeMesh) checkPushes(when string) {
-	if m == nil {
-		return
-	}
 	t := m.u.t
 	t.Helper()
 	for _, action := range []string{"deny", "allow"} {
@@ -253,9 +240,6 @@ func (a *meshAgent) awaitName(t *testing.T, name, when string) {
 // finish kills all servers and lets the client agents exchange their binaries, so that each runs from the names that the
 // other release has saved.
 func (m *upgradeMesh) finish() {
-	if m == nil {
-		return
-	}
 	t := m.u.t
 	m.checkPushes("in the end")
 	m.checkNothingSaved()

@@ -66,11 +66,11 @@ func insistPut(t *testing.T, at *harness.Agent, path, body string) {
 type upgradeCluster struct {
 	t       *testing.T
 	bins    map[bool]string // binaries; true is the new one
-	former  int             // the former release: 3 is 0.3.0
+	former  int             // the former release: 5 is 0.5.0
 	dirs    []string
 	addrs   []string
 	servers []*lab.Process
-	mesh    *upgradeMesh // nil if the former release has no mesh
+	mesh    *upgradeMesh
 	writer  *upgradeWriter
 
 	outside string           // the address of forwarded and secondary zones
@@ -78,14 +78,12 @@ type upgradeCluster struct {
 	stored  []upgradeFeature // objects that must survive
 }
 
-func (u *upgradeCluster) hadZones() bool { return u.former >= 3 }
-
 func (u *upgradeCluster) runsNewer(a *harness.Agent) bool { return a.Binary == u.bins[true] }
 
 // upgraded reports whether all servers of all datacenters run this version.
 func (u *upgradeCluster) upgraded() bool {
 	return !slices.ContainsFunc(u.servers, func(s *lab.Process) bool { return !u.runsNewer(s.Agent) }) &&
-		(u.mesh == nil || u.runsNewer(&u.mesh.far.Agent))
+		u.runsNewer(&u.mesh.far.Agent)
 }
 
 // agents returns the servers, and then the agents of the mesh.
@@ -93,10 +91,8 @@ func (u *upgradeCluster) agents() (all []*harness.Agent) {
 	for _, s := range u.servers {
 		all = append(all, s.Agent)
 	}
-	if u.mesh != nil {
-		for _, a := range u.mesh.agents() {
-			all = append(all, &a.Agent)
-		}
+	for _, a := range u.mesh.agents() {
+		all = append(all, &a.Agent)
 	}
 	return all
 }
@@ -182,7 +178,7 @@ func TestRollingUpgrade(t *testing.T) {
 // startFormer starts a cluster of the former release, with its mesh traffic and its writers.
 func startFormer(t *testing.T, old string) *upgradeCluster {
 	u := &upgradeCluster{
-		t: t, bins: map[bool]string{false: old, true: harness.Binary(t)}, former: 1, outside: harness.Loopback(t),
+		t: t, bins: map[bool]string{false: old, true: harness.Binary(t)}, former: harness.Release(t, old), outside: harness.Loopback(t),
 		dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}, servers: make([]*lab.Process, 3),
 	}
 	for range u.servers {
@@ -192,14 +188,9 @@ func startFormer(t *testing.T, old string) *upgradeCluster {
 		u.start(i, false)
 	}
 	u.await("three voters", 3)
-	if status, _ := u.servers[0].Request(t, http.MethodGet, "/v1/connect/ca/roots", nil); status != http.StatusNotFound {
-		u.former = max(2, harness.Release(t, old)) // the route is new in 0.2.0
-	}
 	u.mesh = u.startMesh()
-	if u.hadZones() {
-		u.mesh.put(u.servers[0].Agent, "/v1/dns/zones/a.example", "")
-		u.mesh.put(u.servers[0].Agent, "/v1/dns/zones/b.example", "")
-	}
+	u.mesh.put(u.servers[0].Agent, "/v1/dns/zones/a.example", "")
+	u.mesh.put(u.servers[0].Agent, "/v1/dns/zones/b.example", "")
 	u.mesh.startTraffic()
 	u.mesh.checkPushes("with servers of the former release")
 	u.writer = u.write()
@@ -295,11 +286,8 @@ func (u *upgradeCluster) snapshotsInstalled(i int) int {
 // reportsBadState reports whether a log line says that a server's state is wrong.
 func reportsBadState(line string) bool {
 	line = strings.ReplaceAll(line, "consul operator autopilot state", "") // a command that errors recommend
-	switch {
-	case strings.Contains(line, `computing next state: error="context canceled"`):
+	if strings.Contains(line, `computing next state: error="context canceled"`) {
 		return false // autopilot was stopped, because the server no longer leads
-	case strings.Contains(line, "ignoring a damaged snapshot") && strings.Contains(line, "no such file"):
-		return false // release 0.3.0 says this of an old snapshot that it has just deleted
 	}
 	return strings.Contains(line, "differs from") || (strings.Contains(line, "[ERROR]") && strings.Contains(line, "state"))
 }

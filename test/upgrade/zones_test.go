@@ -12,9 +12,6 @@ import (
 
 // checkZones checks that a new record and a deleted TSIG key reach the agents of both releases, and the second datacenter.
 func (m *upgradeMesh) checkZones(when string) {
-	if !m.u.hadZones() {
-		return
-	}
 	t, primary := m.u.t, m.u.servers[0].Agent
 	t.Helper()
 	name := fmt.Sprintf("step-%d.corp.example", m.steps)

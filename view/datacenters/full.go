@@ -90,8 +90,6 @@ func withoutCopy(state view.FullState) (why, remedy string) {
 		return "the names do not all fit into full_copy.memory_mb", "raise full_copy.memory_mb, or list the important services in federation.prefetch"
 	case view.FullToken:
 		return "the servers refuse its DNS token", "set a valid acl.tokens.dns"
-	case view.FullOldServer:
-		return "its server is of release 0.2.0 or older", "upgrade the servers"
 	case view.FullNoRelay:
 		return "the server that relays them has no copy", "run consul doctor on that server; consul federation status shows which one it is"
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/internal/version"
 	"consul.internal/model/dnszone"
 )
 
@@ -92,15 +91,6 @@ func (a agent) refusalOf(err error) error {
 		}
 	}
 	return refusal(status)
-}
-
-// warnOfRelease3 warns if the agent runs release 0.3.0, which does not support forwarded or secondary zones.
-func (a agent) warnOfRelease3() {
-	var v struct{ HumanVersion string }
-	if _, err := a.raw.Query("/v1/agent/version", &v, nil); err == nil && version.IsRelease3(v.HumanVersion) {
-		a.c.Fail("Warning: the agent runs release 0.3.0, which leaves out forwarded zones and shows secondary zones as writable: " +
-			"upgrade it, or name another one with -http-addr")
-	}
 }
 
 // statusOf returns the status of a refusal, or 0.

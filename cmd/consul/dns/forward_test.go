@@ -3,9 +3,6 @@ package dns
 import (
 	"strings"
 	"testing"
-
-	"consul.internal/cmd/consul/commandtest"
-	"consul.internal/internal/version"
 )
 
 func TestForwardedZoneCommands(t *testing.T) {
@@ -49,19 +46,5 @@ func TestZonesWithoutRecordsHere(t *testing.T) {
 	}
 	if out := s.run(0, "record list", "git.consul", "new.example has not been copied"); strings.Contains(out, ".example") {
 		t.Errorf("the list has records that were made up:\n%s", out)
-	}
-}
-
-func TestAgentOfRelease3(t *testing.T) {
-	for release, warns := range map[string]bool{"1.21.0+0.3.0": true, version.Version: false} {
-		commandtest.Answering(t, map[string]string{
-			"/v1/agent/version": `{"HumanVersion":"` + release + `"}`, zonesPath: "[]", zonePath("z."): `{"Name":"z"}`,
-		})
-		for _, line := range []string{"dns zone list", "dns zone list -format=json", "dns zone status z"} {
-			_, _, errs := commandtest.RunWith(t, Commands(), "", strings.Fields(line)...)
-			if strings.Contains(errs, "runs release 0.3.0") != warns {
-				t.Errorf("%s at %s: %q", line, release, errs)
-			}
-		}
 	}
 }

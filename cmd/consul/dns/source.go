@@ -113,7 +113,6 @@ func zoneStatusCommand(a *command.App) *command.Command {
 left out. The state is ok, failing, held, expired or empty. It needs dns_zone:read.`).WithClient(true)
 	asJSON := c.JSONFormat()
 	return withAgent(c, "reading the DNS zone", 1, 1, func(a agent, args []string) error {
-		a.warnOfRelease3()
 		z, err := a.describe(args[0])
 		switch {
 		case err != nil:

@@ -161,7 +161,6 @@ func zoneListCommand(a *command.App) *command.Command {
 		"Lists the DNS zones for which the token has dns_zone:read.").WithClient(true)
 	asJSON := c.JSONFormat()
 	return withAgent(c, "listing the DNS zones", 0, 0, func(a agent, _ []string) error {
-		a.warnOfRelease3()
 		var all []dnszone.Description
 		switch err := a.get(zonesPath, nil, &all); {
 		case err != nil:

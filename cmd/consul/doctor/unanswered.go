@@ -5,8 +5,6 @@ import (
 	"net/http"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/internal/version"
-	"consul.internal/model/condition"
 	"consul.internal/rpc"
 )
 
@@ -18,10 +16,6 @@ func (p *checker) unansweredZones(ctx context.Context) {
 	var out rpc.UnansweredReply
 	err := p.get(ctx, "/v1/internal/dns/unanswered", &out)
 	if command.HTTPStatus(err) == http.StatusNotFound {
-		if release, _ := p.self["Config"]["Version"].(string); version.IsRelease3(release) {
-			p.found.Add(condition.AgentOutdated.Under("zones"),
-				"the agent runs release 0.3.0, so it does not forward zones, and forwarded and secondary zones are not checked")
-		}
 		return // the agent predates this endpoint
 	}
 	if err != nil {

@@ -41,15 +41,3 @@ func TestUnansweredZones(t *testing.T) {
 		}
 	}
 }
-
-func TestZonesThroughRelease3(t *testing.T) {
-	commandtest.Answering(t, nil)
-	client, err := api.NewClient(api.DefaultConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &checker{client: client, hasLeader: true, self: map[string]map[string]any{"Config": {"Version": "1.21.0+0.3.0"}}}
-	if p.unansweredZones(t.Context()); !strings.Contains(fmt.Sprint(findings(p.found)), "runs release 0.3.0") {
-		t.Errorf("got %v", findings(p.found))
-	}
-}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
 )
@@ -101,11 +100,8 @@ func requestUndo(c *command.Command, dc, zone string, parameters url.Values, dry
 		return effect, err
 	}
 	_, err = client.Raw().Write("/v1/undo/zone/"+zone, nil, &effect, writeOptions(dc, parameters))
-	switch {
-	case err == nil:
+	if err == nil {
 		return effect, nil
-	case fault.OldPeerLacksZoneUndo(err):
-		return effect, command.Failure("Error undoing the changes to DNS zone %s: the agent runs a release before 0.5.0; upgrade it and the servers first", zone)
 	}
 	return effect, command.Failure("Error undoing the changes to DNS zone %s: %s", zone, err)
 }

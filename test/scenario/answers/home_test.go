@@ -171,10 +171,6 @@ func TestHomeDuringOutages(t *testing.T) {
 		e.Now("server restarted", laptopGets(e, "printer.service", atHome))
 
 		root := rpc.Target{Token: lab.RootToken}
-		older := &rpc.ConfigListRequest{ReadOptions: rpc.ReadOptions{Target: root}, WithPolicies: true}
-		if list := lab.Insist(e, "1s1", rpc.ConfigList, older).Entries; len(list) != 1 {
-			e.T.Errorf("a secondary of release 0.3.0 would get %v", list)
-		}
 		lab.Insist(e, "2s1", rpc.ConfigApply, &rpc.ConfigApplyRequest{Target: root, Kind: "client-networks", Name: "global"})
 		e.Eventually(2*time.Second, "entry deleted",
 			laptopGets(e, "printer.service", atHub), laptopGetsAt(e, "3s1", "printer.service", "NXDOMAIN[]"))
