@@ -184,7 +184,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	d.onClose("calls of others", srv.Close)
 	names, err := push.NewServer(push.Deps{
 		Subscribe: d.gate.Subscribe(d.srv.Subscribe), Untrusted: d.gate.FromBranch, LeaderAge: d.store.Age, Lost: d.pools.ConnectionLost,
-		MayWrite: d.srv.MayWriteNode, Unsupported: d.pools.RunsUnsupported, Logger: d.log.Named("rpc"),
+		MayWrite: d.srv.MayWriteNode, TooOld: d.pools.IsTooOldForNames, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err

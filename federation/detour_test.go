@@ -10,13 +10,13 @@ import (
 	"consul.internal/model/capability"
 )
 
-func TestUnsupportedServersAreNoRelays(t *testing.T) {
+func TestServersWithoutTheProtocolAreNoRelays(t *testing.T) {
 	r, err := New(Config{Datacenter: "dc1"}, Deps{Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	const old, recent = capability.Continuity, capability.Threshold
+	const old, recent = capability.Mesh, capability.Continuity
 	r.SetServers([]Server{
 		{ID: "own", Datacenter: "dc1", Level: recent},
 		{ID: "target", Datacenter: "dc2", Level: recent},

@@ -89,8 +89,7 @@ func (r *Router) routes(dc string, hop int) ([]route, error) {
 }
 
 // relayRoutes lists candidate relays for dc: the last one that worked, then remote servers by distance, then local servers.
-// Servers of unsupported releases are omitted, because they drop data that they do not know. Relays that recently failed to
-// reach dc are returned separately.
+// Relays that recently failed to reach dc are returned separately.
 func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	last, barred := r.relayHistory.state(dc)
 	r.mu.Lock()
@@ -100,7 +99,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	r.mu.Unlock()
 	for _, set := range sets {
 		alive, _ := set.split()
-		for i, sv := range slices.DeleteFunc(alive, Server.isUnsupported) {
+		for i, sv := range slices.DeleteFunc(alive, Server.lacksProtocol) {
 			switch {
 			case sv.Spoke, r.ofOtherBranch(sv):
 			case barred[sv.ID]:

@@ -1,12 +1,13 @@
 package federation
 
 import (
+	"consul.internal/model/capability"
 	"consul.internal/rpc/push"
 	"go.uber.org/zap"
 )
 
-// isUnsupported reports whether gossip shows the server to be more than two releases behind.
-func (sv Server) isUnsupported() bool { return sv.Level.IsUnsupported() }
+// lacksProtocol reports whether gossip shows the server to be too old to send or relay names.
+func (sv Server) lacksProtocol() bool { return sv.Level != 0 && sv.Level <= capability.Mesh }
 
 // warnUnsupported logs one warning for each server that runs an unsupported release. The problem would otherwise go unnoticed:
 // failed sessions are logged only at debug level, and servers of the same datacenter need no sessions with each other. The caller
@@ -15,7 +16,7 @@ func (r *Router) warnUnsupported(servers []Server) {
 	logged := r.unsupported
 	r.unsupported = map[string]bool{}
 	for _, sv := range servers {
-		if !sv.isUnsupported() {
+		if !sv.Level.IsUnsupported() {
 			continue
 		}
 		r.unsupported[sv.ID] = true

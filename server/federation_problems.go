@@ -126,6 +126,6 @@ func releaseProblems(dc string, servers []backend.RemoteServer) []condition.Fede
 	}
 	slices.Sort(old)
 	return []condition.FederationProblem{{Code: condition.FederationOther.Code, Datacenter: dc, Text: fmt.Sprintf(
-		"servers there (%s) run an unsupported release, so they get no names from here, and are not used as relays: %s",
+		"servers there (%s) run an unsupported release, and may ignore drains and traffic policies: %s",
 		backend.SomeOf(old), version.UpgradeAdvice)}}
 }

@@ -123,7 +123,7 @@ type Pools struct {
 	learning   atomic.Bool // true until learnDatacenters has finished
 	restoring  atomic.Bool // gossip has shown a local server that is about to restore a snapshot into a new cluster
 
-	unsupported unsupportedNodes
+	oldClients oldClients
 }
 
 // New creates an agent's gossip pools. Call Use, and then Open to start them.

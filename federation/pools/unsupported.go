@@ -1,54 +1,40 @@
 package pools
 
 import (
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"consul.internal/gossip"
 	"consul.internal/internal/version"
+	"consul.internal/lan"
 	"consul.internal/model/catalog"
 )
 
-// unsupportedNodes caches the result of findUnsupported, because every connection of release 0.5.0 asks for it repeatedly.
-type unsupportedNodes struct {
+// oldClients caches the result of findOldClients, because every connection of release 0.5.0 asks for it repeatedly.
+type oldClients struct {
 	mu    sync.Mutex
 	at    time.Time
-	nodes map[subscriber]bool
+	nodes map[string]bool
 }
 
-// subscriber is what a server knows about the agent that opens a subscription.
-type subscriber struct {
-	node   string // folded
-	server bool
-}
-
-// RunsUnsupported reports whether the build tag of a subscriber shows an unsupported release. It implements push.Deps.Unsupported.
-func (p *Pools) RunsUnsupported(node string, server bool) bool {
-	u := &p.unsupported
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if time.Since(u.at) > time.Second {
-		u.nodes, u.at = findUnsupported(p.Members(false), p.Members(true)), time.Now()
+// IsTooOldForNames implements push.Deps.TooOld.
+func (p *Pools) IsTooOldForNames(node string) bool {
+	old := &p.oldClients
+	old.mu.Lock()
+	defer old.mu.Unlock()
+	if time.Since(old.at) > time.Second {
+		old.nodes, old.at = findOldClients(p.members()), time.Now()
 	}
-	return u.nodes[subscriber{catalog.Fold(node), server}]
+	return old.nodes[catalog.Fold(node)]
 }
 
-// findUnsupported returns the live members that run an unsupported release. A subscribing server does not state its datacenter, so a
-// name does not count if a server of release 0.5.0 has it too. Later releases are recognized by their handshake.
-func findUnsupported(lan, wan []catalog.Member) map[subscriber]bool {
-	found := map[subscriber]bool{}
-	for i, m := range slices.Concat(lan, wan) {
-		if i >= len(lan) {
-			m.Name = strings.TrimSuffix(m.Name, "."+m.Tags["dc"])
-		}
-		who := subscriber{catalog.Fold(m.Name), m.Tags["role"] == gossip.RoleServer}
-		switch _, seen := found[who]; {
-		case version.IsRelease5(m.Tags["build"]):
-			found[who] = false
-		case !seen && version.IsUnsupported(m.Tags["build"]) && gossip.Status(m.Status) == gossip.StatusAlive:
-			found[who] = true
+// findOldClients returns the folded names of the live client agents that would ignore the drain of a node, forwarded zones and client
+// networks. Release 0.4.0 obeys those, so its answers are better with current names than with stale ones.
+func findOldClients(members []lan.Member) map[string]bool {
+	found := map[string]bool{}
+	for _, m := range members {
+		if m.Server == nil && m.Status == gossip.StatusAlive && version.IsBeforeRelease4(m.Tags["build"]) {
+			found[catalog.Fold(m.Name)] = true
 		}
 	}
 	return found

@@ -22,7 +22,7 @@ func TestUnsupportedAgentsAreNamed(t *testing.T) {
 		Base: &edge.Base{Settings: func() edge.Settings { return edge.Settings{} }}, Members: func(bool) []catalog.Member { return members },
 	}}
 	r.noteUnsupported(t.Context())
-	if got := r.report.Findings; len(got) != 1 || got[0].State != Degraded || !strings.HasSuffix(got[0].Text, ": four, three and two") {
+	if got := r.report.Findings; len(got) != 1 || got[0].State != Note || !strings.HasSuffix(got[0].Text, ": four, three and two") {
 		t.Errorf("the findings are %+v, want one on four, three and two", got)
 	}
 }

@@ -30,8 +30,11 @@ func Build() string { return Version + ":" + shortRevision() }
 const UpgradeAdvice = "upgrade agents of 0.4.0 and older to 0.6.0 first; see docs/guides/upgrade.md"
 
 // IsUnsupported reports whether a Version or Build string belongs to a release before the two previous ones.
-func IsUnsupported(version string) bool {
-	return version != "" && (!NamesRelease(version) || IsRelease3(version) || IsRelease4(version))
+func IsUnsupported(version string) bool { return IsBeforeRelease4(version) || IsRelease4(version) }
+
+// IsBeforeRelease4 reports whether a Version or Build string belongs to release 0.3.x or an earlier one.
+func IsBeforeRelease4(version string) bool {
+	return version != "" && (!NamesRelease(version) || IsRelease3(version))
 }
 
 // NamesRelease reports whether version has the "+Release" suffix, which exists since 0.3.0. Earlier releases report "1.21.0-dev".

@@ -165,8 +165,8 @@ var (
 		Remedy:  do("restart the agent with this release"),
 	}
 	AgentUnsupported = Problem{
-		Code: "agent-unsupported", Topic: "agents", Severity: Degraded,
-		Meaning: "Some agents run a release that is older than the two previous ones. Upgraded servers send them no names.",
+		Code: "agent-unsupported", Topic: "agents", Severity: Advice,
+		Meaning: "Some agents run a release that is older than the two previous ones.",
 		Remedy:  do("upgrade them to 0.6.0 first; see docs/guides/upgrade.md"),
 	}
 	ServersOutdated = Problem{

@@ -75,7 +75,7 @@ func newDatacenter(t *testing.T, change ...func(*view.FeedConfig)) *datacenter {
 	var err error
 	mayWrite := func(_ context.Context, token, node string) bool { return token == "token of "+node }
 	d.server, err = push.NewServer(push.Deps{LeaderAge: age, Lost: d.addLost, MayWrite: mayWrite, Logger: zaptest.NewLogger(t),
-		Unsupported: func(string, bool) bool { return d.old.Load() },
+		TooOld: func(string) bool { return d.old.Load() },
 		Subscribe: func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
 			if r.Datacenter != "" {
 				return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", r.Datacenter)

@@ -59,9 +59,9 @@ type Deps struct {
 	MayWrite func(ctx context.Context, token, node string) bool
 	// Untrusted is optional. It reports whether the node name sent on a connection must be ignored.
 	Untrusted func(net.Conn) bool
-	// Unsupported is optional. It reports whether gossip shows that a client agent or server runs an unsupported release.
-	Unsupported func(node string, server bool) bool
-	Logger      *zap.Logger
+	// TooOld is optional. It reports whether the build tag of a client agent shows a release that must get no names.
+	TooOld func(node string) bool
+	Logger *zap.Logger
 }
 
 // Server serves the subscriptions of other agents.

@@ -3,6 +3,7 @@ package push
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"go.uber.org/zap"
@@ -23,30 +24,32 @@ var (
 // releaseInterval is the time between two checks of a connected agent's release.
 const releaseInterval = 2 * time.Second
 
-// checkRelease refuses an agent of an unsupported release, which would ignore parts of the names. Its DNS then turns stale.
+// checkRelease refuses an agent that would ignore parts of the names. Its DNS then turns stale. A server that speaks the protocol is
+// never refused, because it would count this datacenter as lost, and move the traffic of all its client agents away.
 func (c *conn) checkRelease(ctx context.Context, h hello) error {
-	if h.Version >= minVersion && (h.Stamps || c.mayBeRelease5(ctx, h)) {
+	if h.Version >= minVersion && (h.Stamps || h.Shared || c.admitsBuild(ctx, h.Node)) {
 		return nil
 	}
 	if s := c.server; s.oldAgentLog.Allow(time.Minute) {
-		s.deps.Logger.Warn("an agent runs an unsupported release", zap.Stringer("from", c.RemoteAddr()), zap.Error(ErrOldAgent))
+		s.deps.Logger.Warn("an agent runs an unsupported release",
+			zap.String("node", fmt.Sprintf("%.128s", h.Node)), zap.Stringer("from", c.RemoteAddr()), zap.Error(ErrOldAgent))
 	}
 	return errors.Join(ErrOldAgent, c.answerHello(answerOf(ErrOldAgent)))
 }
 
-// mayBeRelease5 tells release 0.5.0 from older ones, which send the same hello. Gossip may bring the agent's build tag only later, and
+// admitsBuild decides on the releases before 0.6.0, which all send the same hello. Gossip may bring the agent's build tag only later, and
 // the connection is then closed. It goes with the support for release 0.5.0.
-func (c *conn) mayBeRelease5(ctx context.Context, h hello) bool {
-	unsupported := c.server.deps.Unsupported
-	if unsupported == nil {
+func (c *conn) admitsBuild(ctx context.Context, node string) bool {
+	tooOld := c.server.deps.TooOld
+	if tooOld == nil {
 		return true
 	}
-	if unsupported(h.Node, h.Shared) {
+	if tooOld(node) {
 		return false
 	}
 	c.server.wg.Go(func() {
 		for sleep.For(ctx, releaseInterval) {
-			if unsupported(h.Node, h.Shared) {
+			if tooOld(node) {
 				_ = c.Close() // the agent connects again, and learns the reason
 			}
 		}

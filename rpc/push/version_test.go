@@ -89,8 +89,8 @@ func TestAgentRefusesOldServer(t *testing.T) {
 
 func TestBuildTagEndsSession(t *testing.T) {
 	type hello struct {
-		Version int
-		Stamps  bool
+		Version        int
+		Stamps, Shared bool
 	}
 	synctest.Test(t, func(t *testing.T) {
 		d := newDatacenter(t)
@@ -111,6 +111,9 @@ func TestBuildTagEndsSession(t *testing.T) {
 		c := d.dial()
 		writeMessage(t, c, hello{Version: 2})
 		readUntil(t, c, "to 0.6.0 first")
+		c = d.dial()
+		writeMessage(t, c, hello{Version: 2, Shared: true})
+		readUntil(t, c, "Shared") // a server is accepted
 		c = d.dial()
 		writeMessage(t, c, hello{Version: 2, Stamps: true})
 		if !staysOpen(c) {

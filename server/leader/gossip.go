@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/version"
 	"consul.internal/lan"
 )
 
@@ -12,7 +13,7 @@ func MembersOf(members []lan.Member) []Member {
 	out := make([]Member, 0, len(members))
 	for _, m := range members {
 		lm := Member{ID: m.ID, Name: m.Name, Address: m.Addr.String(), Port: int(m.Port), Restart: m.Tags[lan.TagRestart]}
-		lm.Pings = m.Tags[lan.TagPings] != ""
+		lm.Pings, lm.Refused = m.Tags[lan.TagPings] != "", version.IsBeforeRelease4(m.Tags["build"])
 		switch m.Status {
 		case gossip.StatusAlive:
 			lm.Status = Alive

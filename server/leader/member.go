@@ -36,6 +36,7 @@ type Member struct {
 	Server  *ServerInfo // nil for a client agent
 	Restart string      // ID of the restart that the member has announced, if any
 	Pings   bool        // the member's release supports pings from servers
+	Refused bool        // its release gets no push session, so the lack of one says nothing about the network
 
 	renamed bool // the member is Absent, and the pool has its ID under another name
 }

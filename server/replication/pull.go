@@ -83,6 +83,7 @@ func (pl *puller) replicate(ctx context.Context, k kind) {
 	name := k.name
 	log := pl.Log.With(zap.String("what", name), zap.String("primary", pl.Primary()))
 	var index uint64
+	var logged fault.Kind // an outage must not hide a later refusal
 	failures, current := 0, false
 	pl.replications.update(name, func(*ReplicationStatus) {})
 	defer pl.replications.remove(name)
@@ -114,7 +115,8 @@ func (pl *puller) replicate(ctx context.Context, k kind) {
 		// start over: the primary may come back with lower indexes, and a query with the old index would block
 		index = 0
 		stopped := pl.source.isStopped() // Source.setStopped has already logged this case
-		if failures == 0 && !stopped {
+		if (failures == 0 || (fault.Of(err) == fault.Conflict && logged != fault.Conflict)) && !stopped {
+			logged = fault.Of(err)
 			log.Warn("replication from the primary datacenter failed; "+
 				"retrying, and this datacenter uses its last copy meanwhile. "+
 				"If it persists, check \"consul members -wan\" and acl.tokens.replication", zap.Error(err))
