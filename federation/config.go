@@ -58,6 +58,8 @@ type Deps struct {
 	DialNames func(context.Context, Server) (net.Conn, error)
 	// Pong returns this agent's reply to a server's ping. It is used by push.Client and Router.Ping.
 	Pong func() push.Pong
+	// Answer answers the questions of servers. It is optional.
+	Answer push.Answerer
 	// Contract says which operations may be retried.
 	Contract rpc.Contract
 	// Followed returns a Caller backed by this server's copy of a followed Consul datacenter, or nil if the server has no copy of

@@ -8,12 +8,13 @@ import (
 )
 
 // Permit returns an authorization check for the operations that only servers of the local datacenter may call: removing or demoting
-// a server, and pinging or listing agents. These operations carry no ACL token, so the TLS certificate decides, as it does for
+// a server, and pinging, asking or listing agents. These operations carry no ACL token, so the TLS certificate decides, as it does for
 // raft. requireServer checks the certificate.
 func Permit(requireServer func(net.Conn) error) func(c net.Conn, operation string) error {
 	return func(c net.Conn, operation string) error {
 		switch operation {
-		case rpc.RaftLeave.Name, rpc.RaftDemote.Name, rpc.RaftHistory.Name, rpc.PoolPing.Name, rpc.PoolConnected.Name:
+		case rpc.RaftLeave.Name, rpc.RaftDemote.Name, rpc.RaftHistory.Name, rpc.PoolPing.Name, rpc.PoolConnected.Name,
+			rpc.InquireServer.Name:
 		default:
 			return nil
 		}

@@ -52,3 +52,11 @@ func (r *Router) pingServer(n rpc.PingNode) (push.Heard, bool) {
 	}
 	return push.Heard{At: began, Synced: out.Answers[0].Synced}, true
 }
+
+// AskClients is push.Server.Ask for the client agents of this server.
+func (r *Router) AskClients(ctx context.Context, q rpc.Question, to rpc.Audience, got func(node string, a rpc.Answer)) error {
+	if agents := r.agents.Load(); agents != nil {
+		return agents.Ask(ctx, q, to, got)
+	}
+	return nil
+}

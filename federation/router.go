@@ -64,7 +64,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, err
 	}
 	if deps.Local == nil { // servers are pinged by RPC instead
-		names.Pong = deps.Pong
+		names.Pong, names.Answer = deps.Pong, deps.Answer
 	}
 	r := &Router{
 		cfg: cfg, deps: deps, push: names, shared: names.NewPool(cfg.Heartbeat),

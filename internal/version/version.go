@@ -53,3 +53,8 @@ func shortRevision() string {
 	r := strings.TrimSpace(Revision)
 	return r[:min(len(r), 8)] // 8 digits identify a commit
 }
+
+// IsBeforeRelease7 reports whether a Version or Build string belongs to release 0.6.x or an earlier one.
+func IsBeforeRelease7(version string) bool {
+	return IsUnsupported(version) || IsRelease5(version) || strings.Contains(version, "+0.6.")
+}

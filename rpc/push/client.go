@@ -8,9 +8,11 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 	"consul.internal/view"
 )
@@ -28,7 +30,12 @@ type Session struct {
 	stop  func() bool // cancels the context.AfterFunc that closes conn
 	clock senderClock
 	once  sync.Once
-	wg    sync.WaitGroup // tracks the flush goroutine
+	wg    sync.WaitGroup // tracks the goroutines that flush and answer
+
+	answer    Answerer // nil unless the session takes questions
+	answering atomic.Int32
+	life      context.Context // of the answers
+	end       context.CancelFunc
 
 	mu       sync.Mutex // guards the fields below
 	out      []byte     // frames waiting to be sent
@@ -36,10 +43,15 @@ type Session struct {
 	err      error // error from the last write
 }
 
+// Answerer answers a server's question, within rpc.AgentAnswerTime.
+type Answerer func(context.Context, rpc.Question) rpc.Answer
+
 // Client opens catalog update sessions with servers.
 type Client struct {
 	// Pong returns the answer to a server's ping. It is optional, and must be set before Open.
 	Pong func() Pong
+	// Answer is optional too, and needs Pong.
+	Answer Answerer
 
 	codec *codec.Codec
 }
@@ -63,11 +75,13 @@ func (cl *Client) Open(ctx context.Context, c net.Conn, r Request, heartbeat tim
 func (cl *Client) open(ctx context.Context, c net.Conn, r Request, heartbeat time.Duration, shared bool) (*Session, error) {
 	const buffer = 4 << 10 // a heartbeat is 60 bytes, and most events are a few hundred
 	s := &Session{conn: c, in: bufio.NewReaderSize(c, buffer), codec: cl.codec}
+	s.life, s.end = context.WithCancel(ctx)
 	s.stop = context.AfterFunc(ctx, func() { _ = c.Close() }) // unblocks reads and writes
 	if r.Datacenter == "" {                                   // answering pings on the local datacenter's session is enough
-		s.pong = cl.Pong
+		s.pong, s.answer = cl.Pong, cl.Answer
 	}
-	if err := s.handshake(hello{version, r.Datacenter, r.Hop, heartbeat, r.Node, s.pong != nil, shared, r.Limit, true}); err != nil {
+	h := hello{version, r.Datacenter, r.Hop, heartbeat, r.Node, s.pong != nil, shared, r.Limit, true, s.answer != nil}
+	if err := s.handshake(h); err != nil {
 		_ = s.Close() // the handshake error is the one to report
 		if ctx.Err() != nil {
 			err = fault.With(fault.Unavailable, context.Cause(ctx))
@@ -159,14 +173,14 @@ func (s *Session) Responsive() bool { return false }
 
 // Recv waits for the next event.
 func (s *Session) Recv() (view.Event, error) {
-	data, err := s.readAnsweringPings()
+	data, err := s.readAnswering()
 	for err == nil && (len(data) == stampSize || isProbe(data)) {
 		if isProbe(data) {
 			s.clock.answered()
 		} else if s.clock.note(data) {
 			_ = s.write(appendProbe(nil)) // if the write fails, the session ends anyway
 		}
-		data, err = s.readAnsweringPings()
+		data, err = s.readAnswering()
 	}
 	if err != nil {
 		return view.Event{}, readError(err)
@@ -187,6 +201,9 @@ func (s *Session) Close() error {
 	var err error
 	s.once.Do(func() {
 		s.stop()
+		s.mu.Lock() // so that no answer begins after the wait
+		s.end()
+		s.mu.Unlock()
 		err = s.conn.Close()
 		s.wg.Wait()
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/internal/notify"
+	"consul.internal/model/inquiry"
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view"
@@ -32,6 +33,7 @@ type conn struct {
 	writeState writeState    // guarded by writers.mu
 	queuedAt   time.Time     // guarded by writers.mu
 	pings      pings
+	questions  questions
 	shared     atomic.Pointer[sharedConn] // set only for a shared connection, which has its own writer
 }
 
@@ -63,6 +65,7 @@ func (c *conn) run() error {
 	}
 	if c.subscriber, err = c.server.admit(ctx, r, c.wake); err == nil {
 		c.node, c.pings.offered, c.relayed = h.Node, h.Pings, h.Datacenter != ""
+		c.questions.offered = h.Questions
 	}
 	if err := errors.Join(err, c.answerHello(answerOf(err))); err != nil {
 		if c.subscriber != nil {
@@ -80,6 +83,7 @@ func (c *conn) run() error {
 	if c.node != "" {
 		c.expires = expiryOf(c.Conn)
 		limitUnacknowledged(c.Conn)
+		defer c.endQuestions(inquiry.Disconnected)
 		defer c.server.list(c)()
 	}
 	c.beat.Store(true)
@@ -89,21 +93,19 @@ func (c *conn) run() error {
 		if err != nil {
 			return err
 		}
-		if len(data) == 0 {
+		switch {
+		case len(data) == 0:
 			c.wakeBeat()
-			continue
-		}
-		if isProbe(data) {
+		case isProbe(data):
 			c.answerProbe()
-			continue
+		case data[0] == pongMark:
+			err = c.receivePong(ctx, data[1:])
+		case data[0] == questionMark:
+			err = c.receiveAnswer(data[1:])
+		default:
+			err = c.server.sendAsk(c.subscriber, data)
 		}
-		if data[0] == pongMark {
-			if err := c.receivePong(ctx, data[1:]); err != nil {
-				return err
-			}
-			continue
-		}
-		if err := c.server.sendAsk(c.subscriber, data); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -180,7 +182,7 @@ func (c *conn) flush(buf []byte, write func([]byte) error) ([]byte, error) {
 			buf, stamped = buf[:0], false
 		}
 	}
-	if len(buf) == 0 {
+	if buf = c.questions.appendUnsent(buf); len(buf) == 0 {
 		return buf, nil
 	}
 	return buf, write(buf)

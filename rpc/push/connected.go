@@ -31,7 +31,7 @@ func (c *conn) canReport() bool {
 	if c.expires.IsZero() || time.Now().Before(c.expires) || !c.pings.offered {
 		return true
 	}
-	last, nodeID := c.ping()
+	last, nodeID := c.ping(pingPause)
 	return nodeID == "" || last.Synced
 }
 

@@ -10,7 +10,7 @@
 // Each write of the server carries a stamp of its clock; see clock.go.
 //
 // An empty frame from the server is a ping, which the agent answers with a Pong. Servers ping only
-// agents that offer it in their hello.
+// agents that offer it in their hello. The same holds for the questions of question.go.
 //
 // A client agent has a connection for each session. A server offers in its hello to share the connection
 // among all its sessions; see Pool. If the answer accepts that, the frames in shared_frame.go follow, and one

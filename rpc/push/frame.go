@@ -34,6 +34,7 @@ type hello struct {
 	Shared     bool          `cbor:",omitempty"` // offers a shared connection
 	Limit      view.Detour   `cbor:",omitempty"` // longest accepted relay chain; see Request.Limit
 	Stamps     bool          `cbor:",omitempty"` // asks for the stamps of clock.go; servers before 0.6.0 send none
+	Questions  bool          `cbor:",omitempty"` // the agent answers the questions of question.go
 }
 
 // answer is the server's first frame.

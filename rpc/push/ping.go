@@ -55,7 +55,7 @@ func (s *Server) Ping(node, nodeID string) (last Heard, ok bool) {
 		if !c.pings.offered {
 			continue
 		}
-		heard, id := c.ping()
+		heard, id := c.ping(pingPause)
 		if id != "" && strings.EqualFold(id, nodeID) && heard.At.After(last.At) {
 			last, ok = heard, true
 		}
@@ -79,12 +79,12 @@ func (s *Server) list(c *conn) (remove func()) {
 	}
 }
 
-// ping queues a ping, and returns the agent's last answer. It sends nothing if a ping is outstanding or has just been answered.
-func (c *conn) ping() (last Heard, nodeID string) {
+// ping queues a ping, and returns the agent's last answer. It sends nothing if a ping is outstanding or was answered within pause.
+func (c *conn) ping(pause time.Duration) (last Heard, nodeID string) {
 	p := &c.pings
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.waiting && time.Since(p.answered) >= pingPause {
+	if !p.waiting && time.Since(p.answered) >= pause {
 		p.waiting = true
 		p.due.Store(true)
 		c.wake()
@@ -107,6 +107,7 @@ func (c *conn) receivePong(ctx context.Context, data []byte) error {
 		return fault.Newf(fault.Invalid, "an agent answered a ping that was not sent")
 	}
 	p.shown = p.shown || c.server.deps.MayWrite(ctx, pong.Token, c.node)
+	defer c.admitQuestions(pong, p.shown)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting, p.answered = false, time.Now()
@@ -116,22 +117,33 @@ func (c *conn) receivePong(ctx context.Context, data []byte) error {
 	return nil
 }
 
-// readAnsweringPings returns the next frame that is not a ping.
-func (s *Session) readAnsweringPings() ([]byte, error) {
+// readAnswering returns the next frame that is neither a ping nor a question.
+func (s *Session) readAnswering() ([]byte, error) {
 	for {
 		data, err := readFrame(s.in, codec.MaxMessage)
-		if err != nil || len(data) > 0 || s.pong == nil {
-			return data, err
-		}
-		frame, err := appendFrame(nil, func(b []byte) ([]byte, error) {
-			body, err := s.codec.Encode(s.pong())
-			return append(append(b, pongMark), body...), err
-		})
-		if err == nil {
-			err = s.write(frame)
+		switch {
+		case err != nil:
+		case len(data) == 0 && s.pong != nil:
+			err = writeMarked(s, pongMark, s.pong())
+		case len(data) == 1 && data[0] == questionMark && s.answer != nil:
+			err = s.receiveQuestion()
+		default:
+			return data, nil
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
+}
+
+// writeMarked sends a frame that begins with a mark.
+func writeMarked[T any](s *Session, mark byte, message T) error {
+	frame, err := appendFrame(nil, func(b []byte) ([]byte, error) {
+		body, err := s.codec.Encode(message)
+		return append(append(b, mark), body...), err
+	})
+	if err != nil {
+		return err
+	}
+	return s.write(frame)
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/logx"
@@ -72,7 +73,8 @@ type Server struct {
 	began   time.Time // common time base for the heartbeats of shared connections
 	wg      sync.WaitGroup
 
-	oldAgentLog logx.Throttle
+	oldAgentLog  logx.Throttle
+	lastQuestion atomic.Uint64
 
 	mu          sync.Mutex
 	l           net.Listener

@@ -1,0 +1,105 @@
+package rpc
+
+import (
+	"slices"
+	"time"
+
+	"consul.internal/model/arrival"
+	"consul.internal/model/inquiry"
+)
+
+// The time limits of an inquiry. Each level leaves the one below it the time to answer.
+const (
+	AgentAnswerTime      = time.Second
+	ServerAnswerTime     = 2 * time.Second
+	PeerAnswerTime       = 2500 * time.Millisecond
+	DatacenterAnswerTime = 4 * time.Second
+)
+
+var (
+	// InquireDatacenter makes the leader ask all members of its datacenter. It needs node:read for all nodes.
+	InquireDatacenter = Method[InquiryRequest, InquiryReply]{Name: "Inquiry.Datacenter", Idempotent: true, Takes: PeerAnswerTime}
+	// InquireServer makes a server ask itself and its client agents. Only the servers of its datacenter may call it.
+	InquireServer = Method[InquiryRequest, ServerInquiryReply]{Name: "Inquiry.Server", Idempotent: true, Takes: ServerAnswerTime}
+)
+
+// Question is what an inquiry asks. Question, Answer and Tally have one field for each kind of question.
+type Question struct {
+	Arrival []arrival.Change `cbor:",omitempty"`
+}
+
+// IsValid reports whether q is within the limits.
+func (q *Question) IsValid() bool {
+	return len(q.Arrival) <= arrival.MaxChanges &&
+		!slices.ContainsFunc(q.Arrival, func(c arrival.Change) bool { return len(c.Services) > arrival.MaxServices })
+}
+
+// Answer is what one agent says.
+type Answer struct {
+	// Cause is set if there is no answer.
+	Cause   inquiry.Cause    `cbor:",omitempty"`
+	Arrival []arrival.Answer `cbor:",omitempty"`
+}
+
+// Tally combines the answers of many agents.
+type Tally struct {
+	Arrival []arrival.Tally `cbor:",omitempty"`
+}
+
+// NewTally returns the Tally of no answers to q.
+func (q *Question) NewTally() Tally { return Tally{Arrival: make([]arrival.Tally, len(q.Arrival))} }
+
+// Add counts the answer of a node. It reports false, and counts nothing, if the answer does not fit the question.
+func (t *Tally) Add(node string, server bool, a Answer) bool {
+	if a.Cause != "" || len(a.Arrival) != len(t.Arrival) {
+		return false
+	}
+	for i, answer := range a.Arrival {
+		t.Arrival[i].Add(node, server, answer)
+	}
+	return true
+}
+
+// Merge is like Add for another Tally.
+func (t *Tally) Merge(o Tally) bool {
+	if len(o.Arrival) != len(t.Arrival) {
+		return false
+	}
+	for i, tally := range o.Arrival {
+		t.Arrival[i].Merge(tally)
+	}
+	return true
+}
+
+// Audience selects the members that are asked. The zero value selects all.
+type Audience struct {
+	OnlyServers bool            `cbor:",omitempty"`
+	Nodes       map[string]bool `cbor:",omitempty"` // by folded name
+}
+
+// Has reports whether a member is asked.
+func (a Audience) Has(node string, server bool) bool {
+	return (server || !a.OnlyServers) && (len(a.Nodes) == 0 || a.Nodes[node])
+}
+
+// InquiryRequest asks some members of a datacenter a question.
+type InquiryRequest struct {
+	Target
+	Question Question
+	Audience Audience
+}
+
+// InquiryReply accounts for every member in the audience. All node names are folded.
+type InquiryReply struct {
+	Members int          // the size of the audience
+	Servers []string     // the members that are servers
+	Gaps    inquiry.Gaps // the members without an answer
+	Tally   Tally
+}
+
+// ServerInquiryReply accounts for one server and the client agents that are connected to it. All node names are folded.
+type ServerInquiryReply struct {
+	Answered []string
+	Gaps     inquiry.Gaps
+	Tally    Tally
+}

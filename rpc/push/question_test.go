@@ -1,0 +1,43 @@
+package push_test
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/model/inquiry"
+	"consul.internal/rpc"
+	"consul.internal/rpc/push"
+)
+
+func TestQuestionNeedsNodeWrite(t *testing.T) {
+	for token, want := range map[string]inquiry.Cause{"token of a": "", "token of b": inquiry.NoRight} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDatacenter(t)
+			var asked atomic.Bool
+			d.client.Pong = func() push.Pong { return push.Pong{NodeID: "id", Token: token} }
+			d.client.Answer = func(context.Context, rpc.Question) rpc.Answer {
+				asked.Store(true)
+				return rpc.Answer{}
+			}
+			s, err := d.client.Open(t.Context(), d.dial(), push.Request{Node: "a"}, time.Second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			go func() {
+				for _, err := s.Recv(); err == nil; _, err = s.Recv() {
+				}
+			}()
+			synctest.Wait()
+			var got []inquiry.Cause
+			err = d.server.Ask(t.Context(), rpc.Question{}, rpc.Audience{}, func(_ string, a rpc.Answer) { got = append(got, a.Cause) })
+			if synctest.Wait(); err != nil || !slices.Equal(got, []inquiry.Cause{want}) || asked.Load() != (want == "") {
+				t.Errorf("with %q: got %q and %v, want %q; the agent has seen the question: %t", token, got, err, want, asked.Load())
+			}
+		})
+	}
+}

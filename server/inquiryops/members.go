@@ -1,0 +1,145 @@
+package inquiryops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+
+	"consul.internal/gossip"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/version"
+	"consul.internal/model/catalog"
+	"consul.internal/model/inquiry"
+	"consul.internal/rpc"
+)
+
+// member is an agent whose answer is expected.
+type member struct {
+	server bool
+	// silence explains a missing answer better than a server can. It is optional.
+	silence inquiry.Cause
+}
+
+// members returns the alive and failed members, by folded name. It includes the agents that only the catalog knows, because the
+// gossip pool forgets failed members when all servers restart.
+func (s *Ops) members() map[string]member {
+	all, st := map[string]member{}, s.Store.State()
+	_, checks := st.ChecksInState(nil, catalog.Any)
+	for _, c := range checks {
+		if c.CheckID == catalog.SerfHealth {
+			all[catalog.Fold(c.Node)] = member{silence: inquiry.Failed}
+		}
+	}
+	_, servers := st.CatalogService(nil, catalog.ServiceConsul, false)
+	for _, i := range servers {
+		if name := catalog.Fold(i.Node.Name); all[name] != (member{}) {
+			all[name] = member{server: true, silence: inquiry.Failed}
+		}
+	}
+	for _, listed := range s.deps.Members(false) {
+		m := member{server: listed.Tags["role"] == gossip.RoleServer}
+		switch status := gossip.Status(listed.Status); {
+		case status == gossip.StatusLeft:
+			continue
+		case status == gossip.StatusFailed:
+			m.silence = inquiry.Failed
+		case version.IsBeforeRelease7(listed.Tags["build"]):
+			m.silence = inquiry.OldAgent
+		case m.server:
+			m.silence = inquiry.Late
+		}
+		all[catalog.Fold(listed.Name)] = m
+	}
+	return all
+}
+
+// askMembers asks the members of this datacenter through its servers.
+func (s *Ops) askMembers(ctx context.Context, in *rpc.InquiryRequest) *rpc.InquiryReply {
+	members := s.members()
+	out := &rpc.InquiryReply{Tally: in.Question.NewTally()}
+	answered, reported := map[string]bool{}, inquiry.Gaps{}
+	for _, r := range s.askServers(ctx, &rpc.InquiryRequest{Question: in.Question, Audience: in.Audience}) {
+		if r == nil || !out.Tally.Merge(r.Tally) {
+			continue
+		}
+		reported.Merge(r.Gaps)
+		for _, node := range r.Answered {
+			answered[node] = true
+		}
+	}
+	for node, cause := range reported { // an agent can be connected although gossip does not reach it
+		if _, listed := members[node]; !listed && cause == inquiry.Late {
+			members[node] = member{}
+		}
+	}
+	for node, m := range members {
+		if m.server {
+			out.Servers = append(out.Servers, node)
+		}
+		if !answered[node] && in.Audience.Has(node, m.server) {
+			out.Gaps.Add(node, cmp.Or(m.silence, reported[node], inquiry.Disconnected))
+		}
+	}
+	out.Members = len(answered) + len(out.Gaps)
+	return out
+}
+
+// askServers returns the replies of the running servers. A server that does not answer has nil.
+func (s *Ops) askServers(ctx context.Context, in *rpc.InquiryRequest) []*rpc.ServerInquiryReply {
+	ctx, cancel := context.WithTimeout(ctx, rpc.PeerAnswerTime)
+	defer cancel()
+	servers := append(s.Peers(), s.Backend)
+	replies := make([]*rpc.ServerInquiryReply, len(servers))
+	var wg sync.WaitGroup
+	for i, server := range servers {
+		wg.Go(func() {
+			var err error
+			if replies[i], err = rpc.Call(ctx, server, rpc.InquireServer, in); errors.Is(err, fault.NotFound) {
+				replies[i] = clientsOfOldServer(ctx, server, in.Question)
+			}
+		})
+	}
+	wg.Wait()
+	return replies
+}
+
+// clientsOfOldServer keeps the client agents of a server that cannot ask them from counting as cut off. It goes with the support for
+// release 0.6.0.
+func clientsOfOldServer(ctx context.Context, server rpc.Caller, q rpc.Question) *rpc.ServerInquiryReply {
+	connected, err := rpc.Call(ctx, server, rpc.PoolConnected, new(rpc.ConnectedRequest))
+	if err != nil {
+		return nil
+	}
+	out := &rpc.ServerInquiryReply{Tally: q.NewTally()}
+	for _, node := range connected.Nodes {
+		out.Gaps.Add(node, inquiry.OldServer)
+	}
+	return out
+}
+
+// askConnected serves rpc.InquireServer.
+func (s *Ops) askConnected(ctx context.Context, in *rpc.InquiryRequest) (*rpc.ServerInquiryReply, error) {
+	if err := s.admit(in); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpc.ServerAnswerTime)
+	defer cancel()
+	out := &rpc.ServerInquiryReply{Tally: in.Question.NewTally()}
+	var mu sync.Mutex
+	count := func(node string, server bool, a rpc.Answer) {
+		mu.Lock()
+		defer mu.Unlock()
+		if out.Tally.Add(node, server, a) {
+			out.Answered = append(out.Answered, node)
+		} else {
+			out.Gaps.Add(node, cmp.Or(a.Cause, inquiry.OldAgent))
+		}
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if self := catalog.Fold(s.Config.Node); in.Audience.Has(self, true) {
+		wg.Go(func() { count(self, true, s.deps.Answer(ctx, in.Question)) })
+	}
+	return out, s.deps.AskClients(ctx, in.Question, in.Audience, func(node string, a rpc.Answer) { count(node, false, a) })
+}

@@ -1,0 +1,125 @@
+// Package inquiryops asks all agents a question.
+//
+// A leader asks the leader of each datacenter, which asks its servers, and each server asks its client agents. The answers are combined
+// on the way back. No server answers for another agent, and nothing is stored. What is asked is the business of rpc.Question.
+package inquiryops
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"consul.internal/acl"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/inquiry"
+	"consul.internal/rpc"
+	"consul.internal/server/backend"
+)
+
+// maxRemote limits the inquiries of other datacenters that a leader serves at once.
+const maxRemote = 8
+
+type Deps struct {
+	Members    func(wan bool) []catalog.Member
+	Answer     func(context.Context, rpc.Question) rpc.Answer // this server's own
+	AskClients func(ctx context.Context, q rpc.Question, to rpc.Audience, got func(node string, a rpc.Answer)) error
+	Federated  func() []string // the remote datacenters, without followed clusters of Consul
+}
+
+// Ops asks the agents, and implements the RPC handlers for that.
+type Ops struct {
+	*backend.Backend
+	deps   Deps
+	remote chan struct{}
+}
+
+// New returns an Ops and registers its handlers with b.
+func New(b *backend.Backend, deps Deps) *Ops {
+	s := &Ops{Backend: b, deps: deps, remote: make(chan struct{}, maxRemote)}
+	backend.Handle(b, rpc.InquireDatacenter, s.serveRemote)
+	backend.Handle(b, rpc.InquireServer, s.askConnected)
+	return s
+}
+
+// Outcome is the reply of a datacenter, or the Cause for which there is none.
+type Outcome struct {
+	*rpc.InquiryReply
+	Cause inquiry.Cause
+}
+
+// Known returns the datacenters that have agents, this one included. complete is false if there may be further ones.
+func (s *Ops) Known(ctx context.Context) (datacenters []string, complete bool) {
+	list := s.Roster(ctx)
+	return slices.Concat([]string{s.Config.Datacenter}, s.deps.Federated(), list.Missing), !list.Partial
+}
+
+// Ask puts a question to an audience in each of some datacenters. The caller is the leader, and has checked its user's rights. Remote
+// datacenters check the token.
+func (s *Ops) Ask(ctx context.Context, token string, q rpc.Question, audiences map[string]rpc.Audience) map[string]*Outcome {
+	ctx, cancel := context.WithTimeout(ctx, rpc.DatacenterAnswerTime)
+	defer cancel()
+	outcomes := map[string]*Outcome{}
+	var wg sync.WaitGroup
+	for dc, to := range audiences {
+		o := new(Outcome)
+		outcomes[dc] = o
+		wg.Go(func() {
+			*o = s.askDatacenter(ctx, &rpc.InquiryRequest{Target: rpc.Target{Datacenter: dc, Token: token}, Question: q, Audience: to})
+		})
+	}
+	wg.Wait()
+	return outcomes
+}
+
+func (s *Ops) askDatacenter(ctx context.Context, in *rpc.InquiryRequest) Outcome {
+	if in.Datacenter == s.Config.Datacenter {
+		return Outcome{InquiryReply: s.askMembers(ctx, in)}
+	}
+	if s.InBranch() {
+		return Outcome{Cause: inquiry.FromBranch}
+	}
+	out, err := rpc.Call(ctx, s.Remote, rpc.InquireDatacenter, in)
+	switch empty := in.Question.NewTally(); {
+	case errors.Is(err, fault.NotFound):
+		return Outcome{Cause: inquiry.OldDatacenter}
+	case errors.Is(err, fault.Denied):
+		return Outcome{Cause: inquiry.Refuses}
+	case err != nil, !empty.Merge(out.Tally):
+		return Outcome{Cause: inquiry.Silent}
+	}
+	return Outcome{InquiryReply: out}
+}
+
+// serveRemote serves rpc.InquireDatacenter.
+func (s *Ops) serveRemote(ctx context.Context, in *rpc.InquiryRequest) (*rpc.InquiryReply, error) {
+	if err := s.admit(in); err != nil {
+		return nil, err
+	}
+	if err := s.VerifyLeader(ctx); err != nil {
+		return nil, err
+	}
+	v, err := s.Filter(ctx, in.Target)
+	if err != nil {
+		return nil, err
+	}
+	if !v.Under(acl.Node, "", acl.Read) || s.OfLocalMachine(in.Token) {
+		return nil, acl.ErrMissingPermission("Permission denied: asking the agents needs node:read for all nodes, " +
+			"and a token that does not belong to a machine of this datacenter")
+	}
+	select {
+	case s.remote <- struct{}{}:
+		defer func() { <-s.remote }()
+		return s.askMembers(ctx, in), nil
+	case <-ctx.Done():
+		return nil, fault.Newf(fault.Unavailable, "the leader of %s is busy asking its agents: try again", s.Config.Datacenter)
+	}
+}
+
+func (s *Ops) admit(in *rpc.InquiryRequest) error {
+	if !in.Question.IsValid() {
+		return fault.Newf(fault.Invalid, "a question for the agents is too large: check that the caller runs a supported release")
+	}
+	return s.CheckDatacenter(in.Target)
+}
