@@ -11,6 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/durable"
+	"consul.internal/internal/notify"
+	"consul.internal/internal/sleep"
 	"consul.internal/model/lineage"
 	"consul.internal/store/disklog"
 	"consul.internal/store/fsm"
@@ -84,10 +86,12 @@ const markDelay = time.Second
 // follows the last write. Without markCommits, a server that restarts after a crash would omit the last writes from reads until it
 // has a leader again.
 func (s *Store) markCommits(n *node, mark *disklog.Mark) {
+	s.marked.Store(0) // the index may belong to a history that this server has dropped
 	for marked := uint64(0); s.fsm.Wait(marked+1, s.ctx.Done(), n.gone); {
 		marked = s.fsm.Applied()
 		select {
 		case <-time.After(markDelay):
+		case <-s.markNow:
 		case <-n.gone:
 			return
 		case <-s.ctx.Done():
@@ -95,8 +99,21 @@ func (s *Store) markCommits(n *node, mark *disklog.Mark) {
 		}
 		if err := mark.Commit(marked); err != nil { // the next write of the log reports a broken disk
 			s.logger.Debug("could not save the commit index", zap.Error(err))
+			continue
 		}
+		s.marked.Store(marked)
 	}
+}
+
+// SyncCommit makes sure that a restart without a leader applies the entries up to an applied index. It reports false if ctx is done first.
+func (s *Store) SyncCommit(ctx context.Context, index uint64) bool {
+	return s.cfg.DataDir == "" || sleep.Poll(ctx, func() bool {
+		if s.marked.Load() >= index {
+			return true
+		}
+		notify.Signal(s.markNow)
+		return false
+	})
 }
 
 // restoreNewest restores the newest intact snapshot and returns its index. A corrupt snapshot can be

@@ -99,6 +99,9 @@ type Store struct {
 	comparer     *checkpoint.Comparer
 
 	revising *semaphore.Weighted // see admitRevision
+
+	marked  atomic.Uint64 // the commit index that markCommits has saved
+	markNow chan struct{} // ends its delay; capacity 1
 }
 
 // node is a running raft instance together with its stores and transport.
@@ -163,7 +166,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 		cfg: cfg, deps: deps, logger: deps.Logger, state: state.New(deps.Feed),
 		nonCommands: &disklog.NonCommands{}, failed: make(chan error, 1), stopped: make(chan struct{}), gate: disklog.NewGate(deps.Logger),
 		saving: make(chan struct{}, 1), restoring: make(chan struct{}, 1), emptied: make(chan struct{}, 1),
-		changing: make(chan struct{}, 1),
+		changing: make(chan struct{}, 1), markNow: make(chan struct{}, 1),
 	}
 	s.state.KeepHistory(history.New(time.Now))
 	s.revising = semaphore.NewWeighted(allWriters)

@@ -429,3 +429,10 @@ func (d *Directory) instancesOn(node string) []*catalog.Instance {
 	}
 	return out
 }
+
+// Position returns the position of the last batch.
+func (f *Feed) Position() Position {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.life
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/dnsserver/authdns"
@@ -59,10 +60,13 @@ type Cache struct {
 	lru        *list.List            // most recently used first
 	instances  int                   // total number of instances across all entries
 	watched    int                   // number of watched entries
-	running    int                   // number of executions in the background
+	running    map[*run]bool         // the executions in the background
 	generation uint64                // incremented by Forget
 	owner      string                // identifies the ACL token used to fetch the results
 	dirty      chan struct{}         // signals that the cache file needs rewriting
+
+	hasFile          atomic.Bool
+	changes, written atomic.Uint64 // how many changes there have been, and how many of them the file has
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -86,7 +90,7 @@ type entry struct {
 
 func New(cfg Config, fetch Fetch) *Cache {
 	c := &Cache{cfg: cfg, fetch: fetch, entries: map[key]*list.Element{}, lru: list.New(), dirty: make(chan struct{}, 1)}
-	c.emptied = map[key]Answer{}
+	c.emptied, c.running = map[key]Answer{}, map[*run]bool{}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }

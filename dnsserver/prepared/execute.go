@@ -9,6 +9,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
+	"consul.internal/model/arrival"
 	"consul.internal/steer"
 )
 
@@ -18,7 +19,7 @@ import (
 func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns.Result, error) {
 	k, clock := key{ask.Datacenter, ask.Name}, c.cfg.Clock
 	old, generation := c.get(k)
-	r := &run{ask: ask, key: k, generation: generation, began: clock.Now(), done: make(chan struct{}), failsOver: make(chan struct{})}
+	r := c.newRun(ask, generation)
 	var source Source
 	if old == nil {
 		source = c.cfg.source(k.datacenter, "")
@@ -104,8 +105,9 @@ type run struct {
 	failsOver  chan struct{} // closed when the servers report that the query must fail over to other datacenters
 	done       chan struct{}
 
-	outdates  bool   // the cached result has turned out to be wrong
-	drained   *entry // a copy of the cache entry, if this run has cached drained local instances
+	outdates  bool              // the cached result has turned out to be wrong
+	drained   *entry            // a copy of the cache entry, if this run has cached drained local instances
+	follows   []*arrival.Change // the changes that the agent may have confirmed during this run
 	finished  bool
 	abandoned bool   // the DNS query stopped waiting for this run
 	delays    *entry // the entry whose overdue count includes this run, or nil
@@ -114,21 +116,28 @@ type run struct {
 	err       error
 }
 
+func (c *Cache) newRun(ask authdns.PreparedQuery, generation uint64) *run {
+	return &run{
+		ask: ask, key: key{ask.Datacenter, ask.Name}, generation: generation, began: c.cfg.Clock.Now(),
+		done: make(chan struct{}), failsOver: make(chan struct{}),
+	}
+}
+
 // start performs r in the background. It reports false if the cache is closed or has too many runs.
 func (c *Cache) start(r *run) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ctx.Err() != nil || c.running >= c.cfg.Running {
+	if c.ctx.Err() != nil || len(c.running) >= c.cfg.Running {
 		return false
 	}
-	c.running++
+	c.running[r] = true
 	c.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(c.ctx, c.cfg.RunTimeout)
 		defer cancel()
 		c.perform(ctx, r)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.running--
+		delete(c.running, r)
 	})
 	return true
 }
@@ -170,7 +179,7 @@ func (c *Cache) fetchInSteps(ctx context.Context, r *run) (Answer, error) {
 	case e != nil && a.behind(&e.answer): // Do not fail over: the server lacks the local instances only because it is lagging.
 		c.mu.Unlock()
 		return Answer{}, fault.Newf(fault.Unavailable, "the server has older data than the cached result of prepared query %q", r.name)
-	case len(a.Instances) > 0 && r.generation == c.generation:
+	case len(a.Instances) > 0 && c.mayStore(r, &a):
 		e = c.set(r.key, a)
 		c.unwatch(e)
 		e.used, r.drained = time.Now(), new(*e)
@@ -216,7 +225,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		c.empty(r.key, a, err)
 	case err == nil && c.revives(r.key, &a):
 		r.result = authdns.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true, Parent: a.Parent}
-	case err == nil && !gone(a, err) && r.generation == c.generation:
+	case err == nil && !gone(a, err) && c.mayStore(r, &a):
 		// Empty results are not cached: query templates match arbitrary names, which would fill the cache.
 		e = c.set(r.key, a)
 		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(c.cfg.Clock, r.version), r.abandoned

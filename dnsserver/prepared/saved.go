@@ -89,6 +89,7 @@ func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) err
 		}
 	}
 	c.mu.Unlock()
+	c.hasFile.Store(true)
 	c.wg.Go(func() { c.save(path, log) })
 	return nil
 }
@@ -108,12 +109,14 @@ func (c *Cache) save(path string, log *zap.Logger) {
 			}
 		}
 		ended = c.ctx.Err() != nil
-		began := time.Now()
+		began, changes := time.Now(), c.changes.Load()
 		err := c.write(path)
 		pause := saveShare * time.Since(began)
 		if err != nil {
 			c.markDirty()
 			pause = saveRetry
+		} else {
+			c.written.Store(changes)
 		}
 		if err != nil && !failing {
 			log.Warn("could not save the cached results of prepared queries; retrying. Check the file's disk and permissions",
@@ -136,6 +139,7 @@ func (c *Cache) sleep(d time.Duration) {
 
 // markDirty notes that the file is outdated.
 func (c *Cache) markDirty() {
+	c.changes.Add(1)
 	notify.Signal(c.dirty)
 }
 

@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"time"
 
-	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/mesh/caller"
 	"consul.internal/model/catalog"
@@ -162,17 +161,7 @@ func (a *attempts) find(ctx context.Context, to target, failover bool) ([]group,
 		ctx, cancel = context.WithTimeout(ctx, time.Second)
 		defer cancel()
 	}
-	res, err := a.p.deps.Source.Query(ctx, a.p.spelled(to), to.name, a.sidecar.token())
-	switch {
-	case err == nil:
-		a.route.lastQuery.Store(new(res))
-	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied):
-		a.route.lastQuery.Store(nil) // drop the cached result, so that a later outage does not serve it
-	default:
-		if known := a.route.lastQuery.Load(); known != nil {
-			res, err = known.shuffled(), nil
-		}
-	}
+	res, err := a.p.execute(ctx, a.sidecar, a.route, to)
 	if err == nil && len(res.Instances) == 0 {
 		err = fmt.Errorf("the prepared query %s has no healthy instance in the mesh: check its service's health and sidecars", to.name)
 	}

@@ -73,7 +73,7 @@ func (f *Feed) Open(context.Context) error {
 	if err != nil {
 		return fmt.Errorf("could not listen on connect.proxy_socket: %w", err)
 	}
-	f.opened = time.Now()
+	f.change(func() { f.opened = time.Now() })
 	f.wg.Go(func() {
 		for f.life.Err() == nil {
 			if c, err := f.listener.Accept(); err == nil {

@@ -257,6 +257,12 @@ func (p *Process) answerCall(ctx context.Context, name string, decode func(any) 
 		status := running.Status(ctx)
 		status.Processes = []proxy.ProcessStatus{p.status()}
 		return status, nil
+	case name == methodRefresh:
+		var in refreshRequest
+		if err := decode(&in); err != nil {
+			return nil, err
+		}
+		return p.refresh(ctx, running, &in), nil
 	case name == methodExplain:
 		var in proxy.ExplainRequest
 		if err := decode(&in); err != nil {

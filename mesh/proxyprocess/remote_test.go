@@ -142,6 +142,12 @@ func (m *machine) change(do func()) {
 	m.feed.change(func() {})
 }
 
+func (m *machine) instances() []*catalog.Instance {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return []*catalog.Instance{m.instance}
+}
+
 func (m *machine) failed() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -159,14 +165,14 @@ func (m *machine) Endpoints(_ context.Context, _, service string) (*view.Service
 	if err := m.failed(); err != nil {
 		return nil, view.State{}, err
 	}
-	return view.NewEndpoints(service, []*catalog.Instance{m.instance}, nil), view.State{}, nil
+	return view.NewEndpoints(service, m.instances(), nil), view.State{}, nil
 }
 
 func (m *machine) Query(_ context.Context, _, name, token string) (proxy.Result, error) {
 	if name != "nearest" || token != "token of web" {
 		return proxy.Result{}, fault.Denied
 	}
-	return proxy.Result{Datacenter: "dc1", Service: "db", Instances: []*catalog.Instance{m.instance}}, nil
+	return proxy.Result{Datacenter: "dc1", Service: "db", Instances: m.instances()}, nil
 }
 
 func (m *machine) startProcess() *Process {

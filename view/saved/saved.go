@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -63,7 +64,7 @@ const (
 	maxDelay = time.Minute
 )
 
-// Store is a file-backed view.Storage. Only Open and Close block on disk I/O. Unwritten changes
+// Store is a file-backed view.Storage. Only Open, Sync and Close block on disk I/O. Unwritten changes
 // take little memory, because they share their content with the mirrors. Records are not synced
 // individually, so a power failure may lose the most recent ones.
 type Store struct {
@@ -86,6 +87,9 @@ type Store struct {
 	state   int            // 0: new, 1: open, 2: closed
 	size    int            // file size in bytes
 	unused  int            // bytes of replaced and removed records
+
+	changes, synced atomic.Uint64 // how many changes there have been, and how many of them are durable
+	syncWanted      atomic.Bool
 
 	// Accessed only by the run goroutine.
 	out     file
@@ -157,6 +161,7 @@ func (s *Store) read() {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
+	s.changes.Add(1) // the former process may not have synced the file
 	if err != nil {
 		s.log.Warn("could not read the DNS cache file; the agent starts without it and fetches the answers from the servers",
 			zap.String("file", s.cfg.Path), zap.Error(err))
@@ -241,6 +246,7 @@ func (s *Store) SetOwner(owner string) {
 		return
 	}
 	s.owner, s.rewrite = owner, true
+	s.changes.Add(1)
 	s.applyPending()
 	maps.DeleteFunc(s.current, func(k key, _ *entry) bool { return !k.outlastsOwner() })
 	notify.Signal(s.wake)
@@ -272,6 +278,7 @@ func (s *Store) queue(k key, e *entry, scrub bool) {
 		e.owner = s.owner
 	}
 	s.pending[k] = e
+	s.changes.Add(1)
 	s.rewrite = s.rewrite || scrub
 	if len(s.pending) > 2*s.cfg.Records { // the disk is stalled; bound the backlog and rewrite the whole file later
 		s.rewrite = true
@@ -334,7 +341,7 @@ func (s *Store) run() {
 		case <-s.stop:
 			last = true
 		}
-		err := s.flush()
+		err := s.flushAndSync()
 		if err != nil {
 			if !s.failing {
 				s.log.Warn("could not save answers in the DNS cache file; after a restart they are missing until a server answers", zap.String("file", s.cfg.Path), zap.Error(err))
@@ -419,12 +426,8 @@ func (s *Store) append(changes map[key]*entry) error {
 			sizes[e] = len(buf) - start
 		}
 	}
-	if s.out == nil {
-		f, err := s.open(s.cfg.Path, os.O_CREATE|os.O_WRONLY|os.O_APPEND)
-		if err != nil {
-			return err
-		}
-		s.out = f
+	if err := s.openOut(); err != nil {
+		return err
 	}
 	if _, err := s.out.Write(buf); err != nil {
 		return err
@@ -443,6 +446,18 @@ func (s *Store) append(changes map[key]*entry) error {
 		e.size, e.base = size, nil
 	}
 	return nil
+}
+
+// openOut opens the file for appending, unless it is open.
+func (s *Store) openOut() error {
+	if s.out != nil {
+		return nil
+	}
+	f, err := s.open(s.cfg.Path, os.O_CREATE|os.O_WRONLY|os.O_APPEND)
+	if err == nil {
+		s.out = f
+	}
+	return err
 }
 
 // body returns the record for an entry, or for its removal if e is nil. If appended is set, a DNS zone is encoded as a patch

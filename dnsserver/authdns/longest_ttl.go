@@ -1,0 +1,32 @@
+package authdns
+
+import (
+	"time"
+
+	"consul.internal/model/arrival"
+	"consul.internal/model/catalog"
+)
+
+// LongestMetaTTL returns the longest dns-ttl in the metadata of the instances.
+func LongestMetaTTL(instances []*catalog.Instance) time.Duration {
+	var longest uint32
+	for i := range instances {
+		longest = max(longest, ttlOf(instances[i:i+1], 0))
+	}
+	return time.Duration(longest) * time.Second
+}
+
+// LongestServiceTTL returns the longest TTL that service_ttl gives to a service of the change.
+func LongestServiceTTL(serviceTTL map[string]time.Duration, c *arrival.Change) time.Duration {
+	var longest uint32
+	all := newTTLs(serviceTTL)
+	for _, service := range c.Services {
+		longest = max(longest, all.of(service))
+	}
+	if c.AllServices {
+		for _, ttl := range serviceTTL {
+			longest = max(longest, seconds(ttl))
+		}
+	}
+	return time.Duration(longest) * time.Second
+}

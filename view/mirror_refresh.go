@@ -1,0 +1,90 @@
+package view
+
+import (
+	"context"
+	"slices"
+
+	"consul.internal/internal/notify"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/arrival"
+)
+
+// Refresh brings the mirror's copies of the instances that c selects up to its position, and reports whether that has succeeded before
+// ctx was done. It covers idle entries and the full copy. A copy that cannot be renewed stays as it is.
+func (m *Mirror) Refresh(ctx context.Context, c *arrival.Change) bool {
+	r := refresh{change: c, upstream: &m.upstream, entries: &m.entries, full: &m.full}
+	return sleep.Poll(ctx, func() bool {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if r.step() {
+			return true
+		}
+		if session := m.upstream.session.Load(); session != nil && !r.pinged { // only a heartbeat advances unchanged names
+			r.pinged = true
+			notify.Signal(session.ping)
+		}
+		return false
+	})
+}
+
+// refresh is one call of Mirror.Refresh. The caller of each method holds the mirror's mu.
+type refresh struct {
+	change   *arrival.Change
+	upstream *upstream
+	entries  *entryTable
+	full     *fullCopy
+
+	pinged, searched bool
+	lagging          []Subject
+}
+
+// step reports whether no copy lags any more. It first waits for the session to reach the position, because an older copy may still be
+// on its way.
+func (r *refresh) step() bool {
+	if !r.searched {
+		if r.upstream.connected() && !r.reached(r.upstream.floor) {
+			return false
+		}
+		r.search()
+	}
+	r.lagging = slices.DeleteFunc(r.lagging, func(s Subject) bool { return !r.entryLags(s) && !r.fullLags(s) })
+	return len(r.lagging) == 0
+}
+
+// search lists the copies that lag, and subscribes to the idle ones.
+func (r *refresh) search() {
+	r.searched = true
+	for s, e := range r.entries.bySubject {
+		if r.entryLags(s) {
+			r.lagging = append(r.lagging, s)
+			r.entries.subscribe(e)
+		}
+	}
+	if r.full.state == FullCurrent && r.reached(r.full.proof.resume()) {
+		return
+	}
+	for s := range r.full.names {
+		if r.fullLags(s) {
+			r.lagging = append(r.lagging, s)
+		}
+	}
+}
+
+func (r *refresh) entryLags(s Subject) bool {
+	e := r.entries.bySubject[s]
+	return e != nil && r.lags(s, e.value.Load())
+}
+
+func (r *refresh) fullLags(s Subject) bool {
+	n := r.full.names[s]
+	return n != nil && r.lags(s, n.value) && r.lags(s, r.full.value(s))
+}
+
+func (r *refresh) lags(s Subject, v *value) bool {
+	return v != nil && v.service != nil && !r.reached(v.resume()) && r.change.Concerns(s.Name, v.service.Instances)
+}
+
+func (r *refresh) reached(t Position) bool {
+	want := Position(r.change.Position)
+	return t.sameLife(want) && !t.before(want)
+}
