@@ -137,7 +137,7 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 			return d.mux.DialNamesIn(ctx, sv.Datacenter, sv.Addr)
 		},
 		ClusterSize: d.pools.Size, Followed: d.views.followed.Caller, FollowedFeed: d.views.followed.Feed, Pong: d.pong,
-		MayBeCopy: d.mayBeCopy,
+		MayBeCopy: d.mayBeCopy, Answer: d.answer,
 	}
 	s := d.settings
 	if s.ACL.Enabled {

@@ -102,7 +102,7 @@ func (s operatorAPI) drainable(ctx context.Context, dc string) error {
 	if !slices.Contains(known.Datacenters, dc) {
 		return fault.Newf(fault.Invalid, "invalid drain: the datacenter %.80q is unknown: \"consul catalog datacenters\" lists them", dc)
 	}
-	if s.leaderless(ctx, dc) {
+	if leaderless(ctx, s.deps.Caller, dc) {
 		return fault.Newf(fault.NoLeader, "datacenter %s cannot be drained, because it has no leader or does not answer; "+
 			"failover from other datacenters passes over it already", dc)
 	}
@@ -111,10 +111,14 @@ func (s operatorAPI) drainable(ctx context.Context, dc string) error {
 
 // leaderless reports whether a datacenter has no leader or does not answer. It calls StatusLeader, which needs no token and which
 // servers of every release relay.
-func (s operatorAPI) leaderless(ctx context.Context, dc string) bool {
+func leaderless(ctx context.Context, c rpc.Caller, dc string) bool {
 	ctx, cancel := context.WithTimeout(ctx, drainLeaderWait)
 	defer cancel()
-	_, err := rpc.Call(ctx, s.deps.Caller, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc}, Awaited: true})
+	_, err := rpc.Call(ctx, c, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc}, Awaited: true})
+	return isOutage(err)
+}
+
+func isOutage(err error) bool {
 	return slices.Contains([]fault.Kind{fault.NoLeader, fault.NotLeader, fault.NoRoute, fault.Unavailable, fault.Unknown}, fault.Of(err))
 }
 
@@ -129,7 +133,7 @@ func (s operatorAPI) drainError(r *http.Request, err error) error {
 	}
 	where := s.config().Datacenter
 	if dc := drainTarget(r).Datacenter; dc != "" && dc != where {
-		if s.leaderless(r.Context(), dc) { // dc is unreachable, so err came from a server that was tried as a relay
+		if leaderless(r.Context(), s.deps.Caller, dc) { // dc is unreachable, so err came from a server that was tried as a relay
 			return fault.Newf(fault.NoRoute, "datacenter %s has no leader or does not answer: see \"consul members -wan\"", dc)
 		}
 		where = dc + ", or on the way there,"

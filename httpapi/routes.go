@@ -19,6 +19,7 @@ import (
 	"consul.internal/httpapi/revisions"
 	"consul.internal/internal/fields"
 	"consul.internal/mesh/proxy"
+	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -82,6 +83,9 @@ func (s *Server) routes() []edge.Route {
 		edge.Put("/v1/drain", opr.drain).Takes(edge.Own[drainBody](fields.RefuseAll, "dry-run")),
 		edge.On("/v1/drain/", opr.cancelDrain, http.MethodDelete).Takes(edge.OwnBare()),
 		edge.Get("/v1/drains", opr.drains),
+		edge.Get(arrival.DrainPath, opr.drainArrival),
+		edge.Get(arrival.MaintenancePath, grd.nodeWrite(agt.maintenanceArrival)),
+		edge.Get(arrival.MaintenancePath+"/", agt.serviceMaintenanceArrival),
 		edge.Get("/v1/health/checks/", hlt.checks),
 		edge.Get("/v1/health/connect/", hlt.connect),
 		edge.Get("/v1/health/ingress/", hlt.ingress),

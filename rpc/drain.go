@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"consul.internal/internal/warning"
+	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 )
 
@@ -46,4 +47,28 @@ type DrainListRequest struct{ ReadOptions }
 type DrainListReply struct {
 	ReadMeta
 	Drains []*catalog.Drain
+}
+
+// These operations ask the agents once, and report how far a change has come. A caller waits by repeating them.
+var (
+	DrainArrival       = Method[DrainArrivalRequest, arrival.Report]{Name: "Drain.Arrival", Idempotent: true, Takes: arrivalTime}
+	MaintenanceArrival = Method[MaintenanceArrivalRequest, arrival.Report]{Name: "Maintenance.Arrival", Idempotent: true, Takes: arrivalTime}
+)
+
+// arrivalTime covers a round that is under way, two rounds of the caller's own, and the previews.
+const arrivalTime = 4 * DatacenterAnswerTime
+
+// DrainArrivalRequest identifies a drain by its full ID. It needs operator:write.
+type DrainArrivalRequest struct {
+	Target
+	ID string
+}
+
+// MaintenanceArrivalRequest identifies the maintenance of a node, or of one of its services.
+type MaintenanceArrivalRequest struct {
+	Target          // its token decides which names the report shows
+	Node, ServiceID string
+	// AgentToken is sent by an agent that has checked the caller's right itself. One of the two tokens needs the right to make the
+	// change.
+	AgentToken string `cbor:",omitempty"`
 }

@@ -16,6 +16,14 @@ func drainCalls() map[string]call {
 			_, all := m.st.State().Drains(nil)
 			return &rpc.DrainCancelRequest{Target: servertest.By(s), ID: all[0].ID}
 		}),
+		"Drain.Arrival": plain(rpc.DrainArrival, func(_ *matrix, s string) *rpc.DrainArrivalRequest {
+			return &rpc.DrainArrivalRequest{Target: servertest.By(s), ID: "none"}
+		}),
+		"Maintenance.Arrival": plain(rpc.MaintenanceArrival, func(_ *matrix, s string) *rpc.MaintenanceArrivalRequest {
+			return &rpc.MaintenanceArrivalRequest{Target: servertest.By(s), Node: "n1"}
+		}),
+		"Inquiry.Datacenter": plain(rpc.InquireDatacenter, emptyInquiry),
+		"Inquiry.Server":     plain(rpc.InquireServer, emptyInquiry),
 		"Drain.List": plain(rpc.DrainList, func(_ *matrix, s string) *rpc.DrainListRequest {
 			return &rpc.DrainListRequest{ReadOptions: servertest.Asking(s)}
 		}),
@@ -37,3 +45,7 @@ func TestDrainPreviewHidesServices(t *testing.T) {
 }
 
 func drainOfZone(_ *matrix, secret string) *rpc.DrainRequest { return servertest.DrainOfZone(secret) }
+
+func emptyInquiry(_ *matrix, secret string) *rpc.InquiryRequest {
+	return &rpc.InquiryRequest{Target: servertest.By(secret)}
+}

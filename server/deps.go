@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/model/backup"
+	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
@@ -64,6 +65,12 @@ type Deps struct {
 	Ping func(node, nodeID string) (push.Heard, bool)
 	// Connected returns the case-folded names of the client agents that have a push session with this server.
 	Connected func() []string
+	// Members returns the members of a gossip pool.
+	Members func(wan bool) []catalog.Member
+	// Answer returns this agent's own answer to an inquiry.
+	Answer func(context.Context, rpc.Question) rpc.Answer
+	// AskClients asks the client agents that have a push session with this server; see push.Server.Ask.
+	AskClients func(ctx context.Context, q rpc.Question, to rpc.Audience, got func(node string, a rpc.Answer)) error
 	// RefusedAgents returns the client agents whose DNS token this server has refused.
 	RefusedAgents func() []string
 	// Twins returns the nodes whose name is claimed by two running agents.

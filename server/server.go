@@ -15,6 +15,7 @@ import (
 	"consul.internal/server/drainops"
 	"consul.internal/server/enrolops"
 	"consul.internal/server/historyops"
+	"consul.internal/server/inquiryops"
 	"consul.internal/server/queryops"
 	"consul.internal/server/replication"
 	"consul.internal/server/zoneops"
@@ -51,7 +52,11 @@ func New(cfg backend.Config, deps Deps) *Server {
 		Datacenters:   func() []string { return deps.Datacenters.Roster().Known },
 		RemoteServers: deps.RemoteServers,
 	}, deps.Primary)
-	s := &Server{Backend: b, Entries: configops.New(b), Drains: drainops.New(b), deps: deps, streams: map[string]streamHandler{}}
+	s := &Server{Backend: b, Entries: configops.New(b), deps: deps, streams: map[string]streamHandler{}}
+	inquiries := inquiryops.New(b, inquiryops.Deps{Members: deps.Members, Answer: deps.Answer, AskClients: deps.AskClients, Federated: s.federated})
+	s.Drains = drainops.New(b, drainops.Deps{
+		Inquiries: inquiries, DNSToken: deps.DNSToken, Position: func() view.Position { return s.deps.Feed.Position() },
+	})
 	s.Zones = zoneops.New(b, zoneops.Deps{
 		Dial: deps.Dial, TransfersDomain: deps.TransfersDomain, DNSToken: deps.DNSToken, Federated: s.federated,
 		// These are closures because Attach sets Feed and Mirror later.

@@ -36,21 +36,17 @@ func (r *drainReturn) add(i *catalog.Instance, others []*catalog.Drain) {
 // drainEnd loads the preview of ending the drain whose ID is in ?end.
 func drainEnd(c *call, pg *page) error {
 	pg.template, pg.static = "drain_end", true
-	active, err := rpc.Call(c.r.Context(), c.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.current()})
+	active, at, err := findDrain(c, c.q.Get("end"))
 	if err != nil {
-		return c.drainError(err)
-	}
-	at := slices.IndexFunc(active.Drains, func(d *catalog.Drain) bool { return d.ID == c.q.Get("end") })
-	if at < 0 {
-		return missing("This drain has already ended.")
+		return err
 	}
 	all, err := readLive(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()})
 	if err != nil {
 		return err
 	}
-	d := &drainEndData{Drain: active.Drains[at], Back: c.afterDrain(c.q)}
+	d := &drainEndData{Drain: active[at], Back: c.afterDrain(c.q)}
 	pg.Title, pg.Data = "End the drain of "+d.Drain.Selection()+"?", d
-	others := slices.Concat(active.Drains[:at], active.Drains[at+1:])
+	others := slices.Concat(active[:at], active[at+1:])
 	for _, service := range summary.Of(all.Nodes).Services {
 		row := &drainReturn{Service: service.Name}
 		covered := service.CoveredBy(d.Drain)
@@ -67,4 +63,16 @@ func drainEnd(c *call, pg *page) error {
 		}
 	}
 	return nil
+}
+
+// findDrain returns the active drains, and the place of the one with an ID.
+func findDrain(c *call, id string) (active []*catalog.Drain, at int, err error) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.current()})
+	if err != nil {
+		return nil, 0, c.drainError(err)
+	}
+	if at = slices.IndexFunc(out.Drains, func(d *catalog.Drain) bool { return d.ID == id }); at < 0 {
+		return nil, 0, missing("This drain has already ended.")
+	}
+	return out.Drains, at, nil
 }

@@ -178,6 +178,9 @@ func drains(c *call, pg *page) error {
 	if c.q.Has("end") {
 		return drainEnd(c, pg)
 	}
+	if c.q.Has("arrival") {
+		return drainArrival(c, pg)
+	}
 	d := &drainsData{Form: c.q, Open: c.q.Has("other"), Back: c.afterDrain(c.q)}
 	pg.Title, pg.Data = "Drains", d
 	if c.q.Has("zone") || c.q.Has("meta") || c.q.Has("whole") {

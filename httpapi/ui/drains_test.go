@@ -11,7 +11,9 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
+	"consul.internal/model/inquiry"
 	"consul.internal/rpc"
 )
 
@@ -119,5 +121,26 @@ func TestDrainsOfAnotherDatacenter(t *testing.T) {
 	want := pair{"zone b", "/ui/dc2/drains?back=%2Fui%2Fdc1%2Fx&zone=b"}
 	if s := drainsOf(c, new(page), "dc2"); len(s.Offers) != 2 || s.Offers[0] != want {
 		t.Errorf("the offers are %v", s.Offers)
+	}
+}
+
+func TestDrainArrivalPage(t *testing.T) {
+	asked := 0
+	site := serve(t, &world{edit: func(reply any) error {
+		switch out := reply.(type) {
+		case *rpc.DrainListReply:
+			out.Drains = []*catalog.Drain{{ID: "1", Zone: "b"}}
+		case *arrival.Report:
+			asked++
+			*out = *(&arrival.Report{Gaps: []arrival.Gap{{Node: evil, Cause: inquiry.Disconnected}}}).Judged()
+		}
+		return nil
+	}}, false, Config{})
+	if body := get(site, "/ui/dc1/drains").Body.String(); !strings.Contains(body, "Check arrival") || asked != 0 {
+		t.Errorf("the list has asked %d times, want 0 and a button in %s", asked, body)
+	}
+	body := get(site, "/ui/dc1/drains?arrival=1").Body.String()
+	if !strings.Contains(body, "connected to no server") || strings.Contains(body, evil) || asked != 1 {
+		t.Errorf("the page has asked %d times, want 1 and an escaped agent in %s", asked, body)
 	}
 }

@@ -34,7 +34,7 @@ func (r *Resolver) collect(to nameSet, scope Scope) {
 		to[n.Owner] = n
 	}
 	addQuery := func(name string) { add(authdns.Name{Kind: authdns.Query, Label: catalog.Fold(name)}, ".query.") }
-	services := r.dependents(scope.Services)
+	services := r.Dependents(scope.Services)
 	for service := range services {
 		add(authdns.Name{Kind: authdns.Service, Label: service}, ".service.")
 		_, instances := r.state.CatalogService(nil, service, false)
@@ -63,8 +63,8 @@ func (r *Resolver) collect(to nameSet, scope Scope) {
 	r.collectRecords(to, scope, services)
 }
 
-// dependents returns the folded names of the given services, and of any service whose redirect, failover or split leads to one of them.
-func (r *Resolver) dependents(services []string) map[string]bool {
+// Dependents returns the folded names of the given services, and of any service whose redirect, failover or split leads to one of them.
+func (r *Resolver) Dependents(services []string) map[string]bool {
 	if len(services) == 0 {
 		return nil
 	}

@@ -21,7 +21,11 @@ func (r *Resolver) Stranded(ctx context.Context, d *catalog.Drain, services []st
 	if err != nil {
 		return 0, nil, err
 	}
-	r = New(r.b, r.v, next)
+	return New(r.b, r.v, next).StrandedBy(ctx, d, services)
+}
+
+// StrandedBy is like Stranded for a drain that has started.
+func (r *Resolver) StrandedBy(ctx context.Context, d *catalog.Drain, services []string) (count int, listed []string, err error) {
 	set := nameSet{}
 	r.collect(set, Scope{Services: services})
 	for _, service := range services { // the preview has a row for each of these

@@ -73,6 +73,7 @@ const (
 	swapStream
 	prefixStream
 	reverseStream
+	waitStream
 )
 
 // generator returns the nth generator of a workload. It draws nothing from w.random, so that a new workload leaves the draws of saved

@@ -10,7 +10,7 @@
 //
 // In half of the plans the catalogs change too (workload.go, steering.go), and every agent is asked for every form of name (names.go,
 // reverse.go, askers.go). The run records what is true (truth.go), and package model judges the answers by it.
-// Half of those plans also read the steered port (proxies.go).
+// Half of those plans also read the steered port (proxies.go). In all of them an operator waits for drains (waits.go).
 //
 // In three quarters of the plans the code of "consul init" and "consul enroll" builds the cluster (founding.go). Its servers are then
 // replaced and revoked (life.go), its sites are rebuilt (rebuilds.go), and former servers are switched on again (formers.go). Extra

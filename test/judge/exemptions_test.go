@@ -52,6 +52,13 @@ func TestExemptions(t *testing.T) {
 		model.NewerClient: func(w *world, inside bool) bool {
 			return w.mayBeUnrecorded(&extra{role: trust.Client, missedBackup: inside}, errors.New("run consul tls ca replace"))
 		},
+		model.OutsideWait: func(w *world, inside bool) bool {
+			members := waitScope{members: []*machine{{}}}
+			if inside {
+				w.truth[dc1].epoch++
+			}
+			return w.isOutsideWait(members.members[0], members, members)
+		},
 		model.NewerSite: func(w *world, inside bool) bool {
 			return w.mayDenySite(&extra{invitedIn: -1}, false) || w.mayDenySite(new(extra), !inside)
 		},

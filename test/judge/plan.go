@@ -40,6 +40,7 @@ type Layout struct {
 	Steered    bool               `json:",omitempty"` // so do traffic policies and drains
 	Proxied    bool               `json:",omitempty"` // the names are also read on the steered port
 	Listed     bool               `json:",omitempty"` // so are its lists, at some agents
+	Waited     bool               `json:",omitempty"` // an operator drains a node, and waits for the arrival
 	Enrolled   bool               `json:",omitempty"` // "consul init" and "consul enroll" build it, and the linked sites are branches
 	Compacted  bool               `json:",omitempty"` // each snapshot compacts the servers' logs
 	Upgraded   bool               `json:",omitempty"` // servers may start without a lineage, as after an upgrade from 0.5.0
@@ -112,12 +113,13 @@ func Draw(seed uint64, rounds int) Plan {
 	return p
 }
 
-// drawReaders gives readers of the steered port to half of the plans with askers, and lists to half of those. It has its own
-// generator, so that the steps of a seed do not depend on it.
+// drawReaders gives readers of the steered port to half of the plans with askers, and lists to half of those. All plans with
+// askers get waits. It has its own generator, so that the steps of a seed do not depend on it.
 func (p *Plan) drawReaders() {
 	r := rand.New(rand.NewPCG(p.Seed, 3))
 	p.Layout.Proxied = p.Layout.Asked && r.IntN(2) == 0
 	p.Layout.Listed = p.Layout.Proxied && r.IntN(2) == 0
+	p.Layout.Waited = p.Layout.Asked
 }
 
 // provokeAlarms inserts steps of stillnessKinds before the last step of each round, which may be an episode. It has its own generator,

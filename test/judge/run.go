@@ -126,6 +126,9 @@ func (w *world) run() {
 	if w.layout.Proxied && w.layout.Steered {
 		w.startSteeredReaders(ctx, &users)
 	}
+	if w.layout.Waited {
+		w.startWaits(plain, &users)
+	}
 	w.startPrograms(ctx, &users)
 	w.startRegistrations(ctx, &users)
 	time.Sleep(warmUp)

@@ -31,6 +31,7 @@ type agent struct {
 type source struct {
 	mux     *wire.Mux
 	client  *push.Client
+	node    string
 	servers []*server
 	next    int
 	witness bool                      // this agent holds its full copy
@@ -82,7 +83,7 @@ func (s *source) Session(ctx context.Context, dc string) (view.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.client.Open(ctx, c, push.Request{Datacenter: dc, Hop: 1}, time.Second)
+	p, err := s.client.Open(ctx, c, push.Request{Hop: 1, Node: s.node}, time.Second)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +162,7 @@ func play(b *testing.B, servers []*server, n int, services []string) []*agent {
 			// connection, because it waits for the processor behind thousands of others.
 			cfg.Heartbeat, cfg.Connect = 2400*time.Millisecond, 5*time.Second
 		}
-		a.source = &source{mux: mux, client: client, servers: servers, next: rand.IntN(len(servers)), witness: i == 0, sums: sums}
+		a.source = &source{mux: mux, client: a.answering(*client), node: nodeName(i), servers: servers, next: rand.IntN(len(servers)), witness: i == 0, sums: sums}
 		members := n
 		if a.source.witness {
 			members = 1 // it must be the first to return after an outage

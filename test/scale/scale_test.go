@@ -109,6 +109,7 @@ func BenchmarkAgents(b *testing.B) {
 	c.measureIdle(alone, small)
 	c.measureChanges()
 	c.measureDNS()
+	c.measureWaits()
 	c.measureRestart()
 	c.measureCopies()
 }

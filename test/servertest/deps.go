@@ -10,7 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/arrival"
 	"consul.internal/model/backup"
+	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
 	"consul.internal/model/kv"
 	"consul.internal/model/roster"
@@ -36,8 +38,13 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],
 		Links: none[[]condition.Link], Problems: none[[]condition.FederationProblem],
 
-		Ping:         func(_, _ string) (push.Heard, bool) { return push.Heard{}, false },
-		Dial:         func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
+		Ping:    func(_, _ string) (push.Heard, bool) { return push.Heard{}, false },
+		Dial:    func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
+		Members: func(bool) []catalog.Member { return nil },
+		Answer: func(_ context.Context, q rpc.Question) rpc.Answer {
+			return rpc.Answer{Arrival: make([]arrival.Answer, len(q.Arrival))}
+		},
+		AskClients:   func(context.Context, rpc.Question, rpc.Audience, func(string, rpc.Answer)) error { return nil },
 		Heartbeat:    func(string, bool) {},
 		LacksHealth:  func(string) {},
 		NodeRenamed:  func() {},

@@ -8,7 +8,10 @@ import (
 )
 
 // Exclusive marks the named flags as mutually exclusive.
-func (c *Command) Exclusive(names ...string) {
+func (c *Command) Exclusive(names ...string) { c.ExclusiveUnless("", names...) }
+
+// ExclusiveUnless is like Exclusive, unless the flag with the first name is given.
+func (c *Command) ExclusiveUnless(exception string, names ...string) {
 	c.rules = append(c.rules, func(given map[string]bool) string {
 		var found []string
 		for _, name := range names {
@@ -16,7 +19,7 @@ func (c *Command) Exclusive(names ...string) {
 				found = append(found, "-"+name)
 			}
 		}
-		if len(found) < 2 {
+		if len(found) < 2 || given[exception] {
 			return ""
 		}
 		return "Cannot specify both " + strings.Join(found, " and ")

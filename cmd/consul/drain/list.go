@@ -136,19 +136,27 @@ enough if it is unique. It needs operator:write.`).WithClient(true)
 	return c
 }
 
-func cancel(c *command.Command, gate *dryrun.Gate, client *api.Client, prefix string) error {
+// find returns the only active drain whose ID begins with prefix.
+func find(c *command.Command, client *api.Client, prefix string) (d locatedDrain, err error) {
 	all, _, err := readAll(c, client)
 	if err != nil {
-		return err
+		return d, err
 	}
 	all = slices.DeleteFunc(all, func(d locatedDrain) bool { return !strings.HasPrefix(d.ID, strings.ToLower(prefix)) })
 	switch {
 	case len(all) == 0:
-		return errors.New("no active drain with this ID was found; see \"consul drain list\"")
+		return d, errors.New("no active drain with this ID was found; see \"consul drain list\"")
 	case len(all) > 1:
-		return errors.New("several drains match this ID prefix; use a longer prefix, or specify -datacenter")
+		return d, errors.New("several drains match this ID prefix; use a longer prefix, or specify -datacenter")
 	}
-	d := all[0]
+	return all[0], nil
+}
+
+func cancel(c *command.Command, gate *dryrun.Gate, client *api.Client, prefix string) error {
+	d, err := find(c, client, prefix)
+	if err != nil {
+		return err
+	}
 	risks, err := gate.Preview(client.Raw(), &api.WriteOptions{Datacenter: d.Datacenter}, preview.Change{EndDrain: d.ID})
 	if err != nil {
 		return err

@@ -10,7 +10,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/cmd/consul/await"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 )
 
@@ -21,10 +23,11 @@ type order struct {
 	DryRun bool
 }
 
-// result is the output of -format=json. A dry run has no Drain.
+// result is the output of -format=json. A dry run has no Drain, and only a wait has Arrival.
 type result struct {
-	Preview catalog.DrainPreview
-	Drain   *catalog.Drain `json:",omitempty"`
+	Preview *catalog.DrainPreview `json:",omitempty"`
+	Drain   *catalog.Drain        `json:",omitempty"`
+	Arrival *arrival.Report       `json:",omitempty"`
 }
 
 func startCommand(a *command.App) *command.Command {
@@ -37,7 +40,11 @@ are drained, DNS keeps returning them.
 
     $ consul drain -zone=b -for=2h -reason="power work"
     $ consul drain -datacenter=dc2 -node-meta=rack=7 -for=30m
-    $ consul drain -datacenter=dc2 -service=web -for=1h -dry-run`).WithClient(false)
+    $ consul drain -datacenter=dc2 -service=web -for=1h -dry-run
+    $ consul drain -node=w1 -for=2h -wait
+
+With -wait, the exit code says whether the drain has arrived.
+`+await.ExitCodes).WithClient(false)
 	var o catalog.DrainOrder
 	var dc, lasts string
 	c.Flags.StringVar(&o.Zone, "zone", "", "Drain the instances in this availability zone (locality.zone).")
@@ -51,7 +58,7 @@ are drained, DNS keeps returning them.
 	c.Flags.StringVar(&o.Reason, "reason", "", "Text that \"consul drain list\" shows.")
 	dry := c.Flags.Bool("dry-run", false, "Show the effects and start nothing.")
 	yes := c.Flags.Bool("yes", false, "Do not ask before a drain that takes no instance out.")
-	asJSON := c.JSONFormat()
+	waiter, asJSON := await.NewOptional(c), c.JSONFormat()
 	c.Exclusive("node", "zone")
 	c.Exclusive("node", "node-meta")
 	c.Narrowing("zone", "node", "datacenter", "service", "for")
@@ -72,23 +79,31 @@ are drained, DNS keeps returning them.
 		warnOfStranded(c, &preview)
 		switch {
 		case *dry && *asJSON:
-			return c.JSON(result{Preview: preview}, "    ")
+			return c.JSON(result{Preview: &preview}, "    ")
 		case *dry:
 			c.Say("This was a dry run. No drain was started.")
 			return nil
 		case preview.Affected == 0 && !*yes && c.Interactive() && !c.Confirm("The drain takes no healthy instance out. Start it anyway?"):
 			return command.Exit(1)
 		}
+		if err := waiter.Check(client, arrival.DrainPath+"none", dc); err != nil {
+			return err
+		}
 		body.DryRun = false
 		var d catalog.Drain
 		if _, err := client.Raw().Write("/v1/drain", body, &d, &api.WriteOptions{Datacenter: dc}); err != nil {
 			return command.Failure("Error starting the drain: %s", err)
 		}
-		if *asJSON {
-			return c.JSON(result{preview, &d}, "    ")
+		if !*asJSON {
+			c.Say("Programs that read port 8500 do not follow a drain: see docs/guides/proxies.md.")
+			c.Say("Drain %s has started, and ends at %s.", d.ID, d.Until.UTC().Format(time.RFC3339))
 		}
-		c.Say("Programs that read port 8500 do not follow a drain: see docs/guides/proxies.md.")
-		c.Say("Drain %s has started, and ends at %s.", d.ID, d.Until.UTC().Format(time.RFC3339))
+		switch out := (result{Preview: &preview, Drain: &d}); {
+		case waiter.Wanted:
+			return wait(c, waiter, client, dc, out, *asJSON)
+		case *asJSON:
+			return c.JSON(out, "    ")
+		}
 		return nil
 	})
 }

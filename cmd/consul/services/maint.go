@@ -7,8 +7,11 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"consul.internal/cmd/consul/await"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/dryrun"
+	"consul.internal/internal/shell"
+	"consul.internal/model/arrival"
 	"consul.internal/model/preview"
 )
 
@@ -25,15 +28,20 @@ Anything in maintenance is omitted from DNS and reported as critical over HTTP, 
 after a restart. With neither -enable nor -disable, lists what is in maintenance.
 
     $ consul maint -enable -reason="disk is being replaced"
-    $ consul maint -disable -service=web-1`).WithClient(false).WithResult()
+    $ consul maint -disable -service=web-1
+
+With -enable -wait, the exit code says whether the maintenance has arrived.
+`+await.ExitCodes).WithClient(false).WithResult()
 	enable := c.Flags.Bool("enable", false, "Enable maintenance mode for the node, or for -service.")
 	disable := c.Flags.Bool("disable", false, "Disable maintenance mode for the node, or for -service.")
-	c.Exclusive("format", "enable")
+	c.ExclusiveUnless("wait", "format", "enable")
 	c.Exclusive("format", "disable")
 	reason := c.Flags.String("reason", "", "Reason, which appears in the notes of the maintenance check. Only with -enable.")
 	service := c.Flags.String("service", "", "ID of a service of this agent, instead of the node.")
 	gate := dryrun.New(c)
 	c.Requires("dry-run", "enable", "disable")
+	waiter := await.NewOptional(c)
+	c.Requires("wait", "enable")
 	c.Narrowing("service")
 	c.NonEmpty("service")
 	c.Do = func(args []string) error {
@@ -59,9 +67,32 @@ after a restart. With neither -enable nor -disable, lists what is in maintenance
 		if proceed, err := gate.Check(client.Raw(), preview.Change{Maintenance: change}); !proceed {
 			return err
 		}
+		if waiter.Wanted {
+			return enableAndWait(c, waiter, client, *service, *reason)
+		}
 		return setMaintenance(c, client, *enable, *service, *reason)
 	}
 	return c
+}
+
+func enableAndWait(c *command.Command, waiter *await.Waiter, client *api.Client, service, reason string) error {
+	path, again := arrival.MaintenancePath, "consul maint -enable -wait"
+	if service != "" {
+		path, again = path+"/"+service, again+" -service="+shell.Word(service)
+	}
+	if err := waiter.Check(client, path, ""); err != nil {
+		return err
+	}
+	if err := setMaintenance(c, client, true, service, reason); err != nil {
+		return err
+	}
+	r, err := waiter.Wait(client, path, "")
+	if err != nil {
+		return err
+	}
+	c.Result(struct{ Arrival *arrival.Report }{r.Report})
+	r.Show(c, "The maintenance stays. To wait again: "+again)
+	return r.Exit()
 }
 
 func setMaintenance(c *command.Command, client *api.Client, enable bool, service, reason string) error {
@@ -87,6 +118,7 @@ func setMaintenance(c *command.Command, client *api.Client, enable bool, service
 	switch {
 	case err != nil:
 		return command.Failure("Error %s %s maintenance: %s", verb, what, err)
+	case c.WantsJSON():
 	case service != "":
 		c.Say("Service maintenance is now %s for %q", state, service)
 	default:

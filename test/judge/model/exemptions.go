@@ -59,6 +59,7 @@ const (
 	NewerSite           Exemption = "a site is newer than a snapshot"
 	NoDNSToken          Exemption = "an agent has no DNS token"
 	NoZoneList          Exemption = "an agent has never had the zones"
+	OutsideWait         Exemption = "no wait covers an agent"
 	PartlyUndone        Exemption = "a partial restore has undone a write"
 	RivalSerials        Exemption = "two primaries share a serial"
 	SavedWrite          Exemption = "a write is in a file of uncopied changes"
@@ -298,6 +299,10 @@ func RunExemptions() []Terms {
 		Name: NoZoneList, Until: "the agent has used the zone once with its present disk and token",
 		Condition: "A private name goes to the recursors.",
 		Permit:    "docs/reference/resolver.md: an agent that has never received the list of zones cannot know that a name is private.",
+	}, {
+		Name: OutsideWait, Until: "the drain ends",
+		Condition: "An agent gives a drained instance after a wait. It was no member during the wait, or data were restored, lost or put back since.",
+		Permit:    "The limit of R7.",
 	}, {
 		Name: PartlyUndone, Until: "the round ends",
 		Condition: "An object has its value from before the round, after a partial restore that covers it.",

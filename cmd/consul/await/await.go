@@ -1,0 +1,176 @@
+// Package await implements -wait, for the commands that take instances out.
+package await
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/sleep"
+	"consul.internal/model/arrival"
+	"github.com/hashicorp/consul/api"
+)
+
+const (
+	// pause is the time between two requests. The leader paces the rounds itself.
+	pause = 250 * time.Millisecond
+	// maxShown limits the agents that the text lists.
+	maxShown = 50
+)
+
+// ExitCodes is the part of a command's help that explains the result of a wait.
+const ExitCodes = `Exit code 0: all agents have confirmed; 1: an error; 2: a live agent has not confirmed,
+a service has nowhere to go, a TTL remains, or the change has ended; 4: only failed agents,
+earlier releases or silent datacenters remain. See docs/guides/wait.md.`
+
+var errNegative = errors.New("-timeout is negative: give a duration such as 2m")
+
+// Waiter waits for the arrival of one change.
+type Waiter struct {
+	Wanted  bool
+	c       *command.Command
+	timeout time.Duration
+}
+
+// New registers -timeout, for a command that always waits.
+func New(c *command.Command) *Waiter {
+	w := &Waiter{c: c, Wanted: true}
+	c.Flags.DurationVar(&w.timeout, "timeout", time.Minute, "How long to wait for the agents and the TTL. With 0s, the agents are asked once.")
+	return w
+}
+
+// NewOptional registers -wait and -timeout, for a command that has -dry-run.
+func NewOptional(c *command.Command) *Waiter {
+	w := New(c)
+	c.Flags.BoolVar(&w.Wanted, "wait", false, "Wait until all agents of all datacenters have confirmed the change.")
+	c.Requires("timeout", "wait")
+	c.Exclusive("wait", "dry-run")
+	return w
+}
+
+// Check returns an error if a wait is wanted and could not take place. Call it before the write (G15).
+func (w *Waiter) Check(client *api.Client, path, datacenter string) error {
+	if !w.Wanted {
+		return nil
+	}
+	if _, err := w.ask(context.Background(), client, path, datacenter); err != nil {
+		return command.Failure("Error: nothing was changed, because -wait is not possible: %s", err)
+	}
+	return nil
+}
+
+func (w *Waiter) ask(ctx context.Context, client *api.Client, path, datacenter string) (*arrival.Report, error) {
+	if w.timeout < 0 {
+		return nil, errNegative
+	}
+	r := new(arrival.Report)
+	_, err := client.Raw().Query(path, r, (&api.QueryOptions{Datacenter: datacenter}).WithContext(ctx))
+	if command.HTTPStatus(err) == http.StatusNotFound && agentIsOld(client) {
+		err = errors.New("the agent runs a release before 0.7.0: upgrade it first")
+	}
+	return r, err
+}
+
+// agentIsOld tells a missing route from a missing service. It goes with the support for release 0.6.0.
+func agentIsOld(client *api.Client) bool {
+	_, err := client.Raw().Query(arrival.DrainPath, new(arrival.Report), nil)
+	return command.HTTPStatus(err) == http.StatusNotFound
+}
+
+// Result is the last report of a wait.
+type Result struct {
+	*arrival.Report
+	took time.Duration
+}
+
+// Wait polls a route until its report is final, or the time is up. The first report may take longer. It outlasts a restart of the agent.
+func (w *Waiter) Wait(client *api.Client, path, datacenter string) (Result, error) {
+	if w.timeout < 0 {
+		return Result{}, command.Failure("Error: %s", errNegative)
+	}
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
+	defer cancel()
+	defer w.showProgress("")
+	w.showProgress("asking the agents")
+	last, err := w.ask(context.Background(), client, path, datacenter)
+	for !last.Final && !isRefusal(err) {
+		w.showProgress(progress(last))
+		if !sleep.For(ctx, pause) {
+			break
+		}
+		if next, failure := w.ask(ctx, client, path, datacenter); failure == nil || ctx.Err() == nil {
+			last, err = next, failure
+		}
+	}
+	if err != nil {
+		return Result{}, command.Failure("Error waiting for the agents: %s. The change stays.", err)
+	}
+	return Result{last, time.Since(began)}, nil
+}
+
+func isRefusal(err error) bool {
+	status := command.HTTPStatus(err)
+	return status/100 == 4 && status != http.StatusTooManyRequests
+}
+
+func progress(r *arrival.Report) string {
+	if r.Agents == 0 {
+		return "no agent could be asked"
+	}
+	return fmt.Sprintf("%d of %d agents have confirmed", r.Confirmed, r.Agents)
+}
+
+// showProgress replaces the last line at a terminal.
+func (w *Waiter) showProgress(line string) {
+	if w.c.Interactive() {
+		_, _ = fmt.Fprint(w.c.Err, "\r\x1b[K", line) // there is no other stream for the error
+	}
+}
+
+// Show prints the result. again tells the user how to repeat the wait.
+func (r Result) Show(c *command.Command, again string) {
+	if !r.Ended {
+		c.Say("After %v, %s.", r.took.Round(100*time.Millisecond), progress(r.Report))
+	}
+	shown, width := r.Gaps[:min(len(r.Gaps), maxShown)], 0
+	for _, g := range shown {
+		width = max(width, len(g.Subject()))
+	}
+	for _, g := range shown {
+		c.Say("%s", fmt.Sprintf("  %-8s  %-*s  %s", g.State, width, g.Subject(), g.Text))
+	}
+	if more := len(r.Gaps) - len(shown); more > 0 {
+		c.Say("  and %d more, which -format=json lists", more)
+	}
+	for _, line := range r.Obstacles() {
+		c.Say("%s", line)
+	}
+	for _, note := range r.Notes {
+		c.Say("Note: %s.", note)
+	}
+	if r.Ended {
+		return
+	}
+	c.Say("No wait covers agents that have left, open connections or programs' own caches: see %s.", arrival.Limits)
+	if r.TTLSeconds > 0 {
+		c.Say("A new wait counts the TTL from its own start, so give it a -timeout above the TTL.")
+	}
+	if r.State != arrival.Arrived {
+		c.Say("%s", c.AsTyped(again))
+	}
+}
+
+// Exit returns the error that gives the command its exit code.
+func (r Result) Exit() error {
+	switch r.State {
+	case arrival.Arrived:
+		return nil
+	case arrival.Unknown:
+		return command.Exit(4)
+	}
+	return command.Exit(2)
+}

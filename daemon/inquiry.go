@@ -1,0 +1,53 @@
+package daemon
+
+import (
+	"context"
+	"sync"
+
+	"consul.internal/dnsserver/authdns"
+	"consul.internal/model/arrival"
+	"consul.internal/model/inquiry"
+	"consul.internal/rpc"
+)
+
+// answer is this agent's push.Answerer.
+func (d *Daemon) answer(ctx context.Context, q rpc.Question) rpc.Answer {
+	if !d.present.Load() || !q.IsValid() {
+		return rpc.Answer{Cause: inquiry.Starting}
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpc.AgentAnswerTime)
+	defer cancel()
+	out := rpc.Answer{Arrival: make([]arrival.Answer, len(q.Arrival))}
+	var wg sync.WaitGroup
+	for i := range q.Arrival {
+		wg.Go(func() { out.Arrival[i] = d.confirm(ctx, &q.Arrival[i]) })
+	}
+	wg.Wait()
+	return out
+}
+
+// confirm brings every part that holds instances up to a change, in memory and then on disk. DNS and the steered port read the views.
+func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answer) {
+	v, own := &d.views, d.settings.Node.Datacenter
+	a.TTL = authdns.LongestServiceTTL(d.latest.Load().DNS.ServiceTTL, c)
+	if d.store != nil {
+		a = d.srv.Drains.ConfirmStored(ctx, c, a)
+	}
+	switch {
+	case a.Cause != "":
+	case !v.all.Refresh(ctx, c):
+		a.Cause = arrival.Behind
+	case !v.queries.Refresh(ctx, c):
+		a.Cause = arrival.QueryBehind
+	case d.proxy != nil && !d.proxy.Refresh(ctx, c), d.feed != nil && !d.feed.Refresh(ctx, own, c):
+		a.Cause = arrival.ProxyBehind
+	case !v.saved.Sync(ctx), !v.copies.Sync(ctx), !v.queries.Sync(ctx):
+		a.Cause = arrival.Unsaved
+	}
+	return a
+}
+
+// askClients is a server.Deps.AskClients. The router is created after the server.
+func (d *Daemon) askClients(ctx context.Context, q rpc.Question, to rpc.Audience, got func(string, rpc.Answer)) error {
+	return d.router.AskClients(ctx, q, to, got)
+}

@@ -1,0 +1,34 @@
+package drainops
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"consul.internal/model/arrival"
+	"consul.internal/model/inquiry"
+	"consul.internal/rpc"
+	"consul.internal/server/inquiryops"
+)
+
+// TestClientsConfirmAgainAfterTheServers follows a wait through its stages, with the members that each round asks.
+func TestClientsConfirmAgainAfterTheServers(t *testing.T) {
+	w := new(wait)
+	for _, round := range []struct{ asks, silent string }{
+		{"s", "s"}, {"s a b", "s b"}, {"s b", "s"}, {"s", ""}, {"s a b", "a"}, {"a", ""},
+	} {
+		to, needed := audienceOf([]*wait{w}, "dc1")
+		asks := slices.DeleteFunc([]string{"s", "a", "b"}, func(node string) bool { return !needed || !to.Has(node, node == "s") })
+		if strings.Join(asks, " ") != round.asks || w.isDone() {
+			t.Fatalf("the round asks %v, want %s; the wait is done: %t", asks, round.asks, w.isDone())
+		}
+		reply := &rpc.InquiryReply{Members: len(asks), Servers: []string{"s"}, Tally: rpc.Tally{Arrival: make([]arrival.Tally, 1)}}
+		for node := range strings.FieldsSeq(round.silent) {
+			reply.Gaps.Add(node, inquiry.Late)
+		}
+		w.record([]string{"dc1"}, true, map[string]*inquiryops.Outcome{"dc1": {InquiryReply: reply}}, 0)
+	}
+	if r := w.report(func(string) func(string) bool { return nil }); !w.isDone() || r.State != arrival.Arrived || r.Confirmed != 3 {
+		t.Errorf("got %+v, want 3 confirmations", r)
+	}
+}

@@ -1,0 +1,117 @@
+package waits_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"consul.internal/model/trust"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
+)
+
+func TestCutOffAgentIsNamedAndKeepsItsCopy(t *testing.T) {
+	withApp(t, "1s1 1c1 1c2", nil, func(s *lab.Sites, o operator) {
+		s.Expect("at first", "1c1", "app.service q.query", both)
+		cutServerPort(s, "1c1")
+		id := idIn(o.run("1c2", drainW1+" -wait -timeout=10s", 2, "2 of 3 agents", "degraded "+s.Nodes["1c1"].Name+" (dc1)", "The drain stays"))
+		s.Expect("cut off", "1c1", "app.service q.query", staleBoth)
+		s.Net.HealAll()
+		o.run("1c2", "drain wait "+id[:8], 0, "3 of 3 agents")
+		s.Expect("confirmed", "1c1", "app.service q.query", rest)
+	})
+}
+
+// TestConfirmationOutlastsCrash has idle names, an unwatched query, a name in the full copy alone, and a server without a quorum.
+func TestConfirmationOutlastsCrash(t *testing.T) {
+	withApp(t, "1s1 1s2 1s3 1c1 1c2", nil, func(s *lab.Sites, o operator) {
+		s.Expect("at first", "1c1", "app.service q.query", both)
+		s.Must(s.Stop(s.Nodes["1c1"]), s.Start(s.Nodes["1c1"]))
+		s.Settle()
+		time.Sleep(10 * time.Second)
+		o.run("1s1", drainW1+" -wait", 0, "5 of 5 agents")
+		s.Down("1s1", "1s2", "1s3", "1c1", "1c2")
+		s.Up("1c1", "1c2")
+		s.Expect("restarted", "1c1", "app.service q.query", staleRest)
+		s.Expect("restarted", "1c2", "app.service", staleRest)
+		s.Up("1s2")
+		s.Expect("restarted", "1s2", "app.service", staleRest)
+	})
+}
+
+func TestIdleRemoteNameBehindRelay(t *testing.T) {
+	withApp(t, "1s1 2s1 3s1 3c1", nil, func(s *lab.Sites, o operator) {
+		o.send("3s1", `POST /v1/query {"Name":"far","Service":{"Service":"app","Failover":{"Datacenters":["dc1"]}}}`)
+		s.Sever("1", "3")
+		const names = "app.service.dc1 q.query.dc1 far.query"
+		s.Eventually(time.Minute, "relayed", s.Answers("3c1", names, both))
+		time.Sleep(11 * time.Minute)
+		o.run("1s1", drainW1+" -wait", 0, "4 of 4 agents")
+		s.Down("3s1", "3c1")
+		s.Up("3c1")
+		s.Expect("restarted", "3c1", names, staleRest)
+	})
+}
+
+func TestIdleRemoteNameInBranch(t *testing.T) {
+	t.Parallel()
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		o := operator{f.Cluster, f.Root}
+		f.Enrol("shop1", trust.NewBranch, "shop")
+		f.Enrol("till", trust.Client, "shop")
+		o.placeApp("fra1")
+		gives := func(want string) lab.Look {
+			return func() error {
+				got := f.Nodes["till"].Ask("app.service.fra")
+				return lab.Unless(got == want, "got %s, want %s", got, want)
+			}
+		}
+		f.Retry("at first", gives(both))
+		o.run("fra1", "drain -datacenter=shop -node=till -for=1m -wait", 4, "2 of 2 agents", "unknown fra a branch may not ask")
+		time.Sleep(11 * time.Minute)
+		o.run("fra1", drainW1+" -wait", 0, "3 of 3 agents")
+		f.Down("shop1", "till")
+		f.Up("till")
+		f.Now("restarted", gives(staleRest))
+	})
+}
+
+func TestFullDiskDoesNotConfirm(t *testing.T) {
+	if _, err := os.Stat("/dev/full"); err != nil {
+		harness.Unavailable(t, "this system has no /dev/full")
+	}
+	withApp(t, "1s1 1c1", nil, func(s *lab.Sites, o operator) {
+		file := filepath.Join(s.Nodes["1c1"].Dir(), "views", "names") // the agent opens it for its first name
+		s.Must(s.Stop(s.Nodes["1c1"]), os.RemoveAll(file), s.Start(s.Nodes["1c1"]))
+		s.Must(os.Symlink("/dev/full", file), os.Symlink("/dev/full", file+".tmp"))
+		s.Settle()
+		s.Expect("at first", "1c1", "app.service", both)
+		id := idIn(o.run("1s1", drainW1+" -wait -timeout=10s", 2, "1 of 2 agents", "could not save it"))
+		s.Expect("on the full disk", "1c1", "app.service", rest)
+		s.Must(os.Remove(file + ".tmp"))
+		o.run("1s1", "drain wait "+id, 0)
+	})
+}
+
+// TestRestartedLeaderIsAhead has a leader whose position belongs to no change of a name, so that no other server ever announces it.
+func TestRestartedLeaderIsAhead(t *testing.T) {
+	withApp(t, "1s1 1s2 1s3 1c1 2s1", nil, func(s *lab.Sites, o operator) {
+		id := idIn(o.run("1s1", drainW1, 0))
+		next := s.Nodes["1s1"]
+		if next.Store.IsLeader() {
+			next = s.Nodes["1s2"]
+		}
+		o.send("1s1", "PUT /v1/kv/later value")
+		s.Settle()
+		s.Must(s.Stop(next), s.Start(next))
+		s.Eventually(lab.Recovery, "the restarted server leads", func() error {
+			_, body := next.Send("", "POST /v1/operator/raft/transfer-leader?id="+next.ID)
+			return lab.Unless(next.Store.IsLeader(), "%s", body)
+		})
+		if own, other := next.Feed.Position(), s.Nodes["1s3"].Feed.Position(); own.Index <= other.Index {
+			t.Fatalf("the leader is at %v, which is not ahead of %v", own, other)
+		}
+		o.run("1s1", "drain wait -timeout=10s "+id, 0, "5 of 5 agents")
+	})
+}

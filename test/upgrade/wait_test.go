@@ -1,0 +1,40 @@
+package upgrade_test
+
+import (
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
+)
+
+// TestRollingUpgradeWait checks that agents of the former release are named, and that no wait begins at one.
+func TestRollingUpgradeWait(t *testing.T) {
+	former, newer := formerBinary(t), harness.Binary(t)
+	leader := lab.Spawn(t, newer, harness.Loopback(t), t.TempDir())
+	leader.AwaitLeader(t)
+	follower := lab.Spawn(t, former, harness.Loopback(t), t.TempDir(), "-node=follower", "-bootstrap-expect=0", "-retry-join="+leader.Addr)
+	far := lab.Spawn(t, former, harness.Loopback(t), t.TempDir(), "-datacenter=dc2", "-retry-join-wan="+leader.Addr)
+	client := &harness.Agent{Binary: former}
+	client.Start(t, "-node=client", "-data-dir=data", "-retry-join="+leader.Addr)
+	client.AwaitLeader(t)
+	follower.AwaitLeader(t)
+	awaitText(t, leader.Agent, "/v1/status/leader?dc=dc2", far.Addr)
+
+	drain := func(at *harness.Agent, dc string, exit int, texts ...string) {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), newer, "drain", "-http-addr="+at.Addr+":8500", "-datacenter="+dc, "-node=w1", "-for=1h", "-wait")
+		out, _ := cmd.CombinedOutput() // the exit code is checked
+		words := strings.Join(strings.Fields(string(out)), " ")
+		if got := cmd.ProcessState.ExitCode(); got != exit || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(words, text) }) {
+			t.Errorf("%v: got the exit code %d, want %d and %q in:\n%s", cmd.Args, got, exit, texts, out)
+		}
+	}
+	drain(client, "dc1", 1, "nothing was changed", "the agent runs a release before 0.7.0")
+	drain(leader.Agent, "dc2", 1, "nothing was changed", "a server of datacenter dc2")
+	awaitText(t, leader.Agent, "/v1/drains", "[]")
+	awaitText(t, far.Agent, "/v1/drains", "[]")
+	drain(leader.Agent, "dc1", 4, "1 of 3 agents", "client (dc1) runs a release before", "follower (dc1) runs a release before", "dc2 a server there")
+}
