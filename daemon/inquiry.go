@@ -8,6 +8,8 @@ import (
 	"consul.internal/model/arrival"
 	"consul.internal/model/inquiry"
 	"consul.internal/rpc"
+	"consul.internal/steer"
+	"consul.internal/view/resolve"
 )
 
 // answer is this agent's push.Answerer.
@@ -29,7 +31,9 @@ func (d *Daemon) answer(ctx context.Context, q rpc.Question) rpc.Answer {
 // confirm brings every part that holds instances up to a change, in memory and then on disk. DNS and the steered port read the views.
 func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answer) {
 	v, own := &d.views, d.settings.Node.Datacenter
-	a.TTL = authdns.LongestServiceTTL(d.latest.Load().DNS.ServiceTTL, c)
+	dns := &d.latest.Load().DNS
+	client := resolve.Name{Client: steer.Client{Datacenter: own}, Datacenters: d.pools.CurrentRoster(d.hasLeader()), OnlyPassing: dns.OnlyPassing}
+	a.TTL = authdns.LongestServiceTTL(dns.ServiceTTL, c)
 	if d.store != nil {
 		a = d.srv.Drains.ConfirmStored(ctx, c, a)
 	}
@@ -37,6 +41,8 @@ func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answ
 	case a.Cause != "":
 	case !v.all.Refresh(ctx, c):
 		a.Cause = arrival.Behind
+	case !v.all.LoadReplacements(ctx, c, client):
+		a.Cause = arrival.NoTarget
 	case !v.queries.Refresh(ctx, c):
 		a.Cause = arrival.QueryBehind
 	case d.proxy != nil && !d.proxy.Refresh(ctx, c), d.feed != nil && !d.feed.Refresh(ctx, own, c):

@@ -19,7 +19,7 @@ func (s operatorAPI) drainArrival(_ http.ResponseWriter, r *http.Request) (any, 
 	if err != nil {
 		return nil, err
 	}
-	in := &rpc.DrainArrivalRequest{Target: drainTarget(r), ID: id}
+	in := &rpc.DrainArrivalRequest{Target: drainTarget(r), ID: id, Wait: edge.Parameter(r, arrival.WaitParameter)}
 	return askArrival(r.Context(), s.deps.Caller, cmp.Or(in.Datacenter, s.config().Datacenter), rpc.DrainArrival, in)
 }
 
@@ -45,6 +45,7 @@ func (s agentAPI) arrivalOf(r *http.Request, serviceID, checkID string) (*arriva
 	own := s.Settings()
 	report, err := askArrival(r.Context(), s.deps.Caller, own.Datacenter, rpc.MaintenanceArrival, &rpc.MaintenanceArrivalRequest{
 		Target: rpc.Target{Token: edge.Token(r)}, Node: own.NodeName, ServiceID: serviceID, AgentToken: s.deps.Tokens.Agent(),
+		Wait: edge.Parameter(r, arrival.WaitParameter),
 	})
 	switch _, holds := s.deps.Local.Check(checkID); {
 	case err != nil:

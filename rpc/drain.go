@@ -61,13 +61,15 @@ const arrivalTime = 4 * DatacenterAnswerTime
 // DrainArrivalRequest identifies a drain by its full ID. It needs operator:write.
 type DrainArrivalRequest struct {
 	Target
-	ID string
+	ID   string
+	Wait string // see arrival.WaitParameter
 }
 
 // MaintenanceArrivalRequest identifies the maintenance of a node, or of one of its services.
 type MaintenanceArrivalRequest struct {
 	Target          // its token decides which names the report shows
 	Node, ServiceID string
+	Wait            string // see arrival.WaitParameter
 	// AgentToken is sent by an agent that has checked the caller's right itself. One of the two tokens needs the right to make the
 	// change.
 	AgentToken string `cbor:",omitempty"`

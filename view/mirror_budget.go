@@ -113,3 +113,10 @@ func (b *Budget) release(e *entry) {
 	b.total -= b.bytes[e]
 	delete(b.bytes, e)
 }
+
+// HasRoom reports whether some further names fit without an eviction.
+func (b *Budget) HasRoom() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.bytes) < b.cfg.Names-b.cfg.Names/128 && b.total < b.cfg.Bytes-b.cfg.Bytes/128
+}

@@ -2,6 +2,7 @@ package view
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"consul.internal/internal/notify"
@@ -25,6 +26,37 @@ func (m *Mirror) Refresh(ctx context.Context, c *arrival.Change) bool {
 		}
 		return false
 	})
+}
+
+// Held returns the mirror's copies of the services and endpoints that c names. It subscribes to nothing.
+func (m *Mirror) Held(c *arrival.Change) map[Subject]*Service {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var subjects []Subject
+	if c.AllServices {
+		subjects = slices.AppendSeq(slices.Collect(maps.Keys(m.entries.bySubject)), maps.Keys(m.full.names))
+	}
+	for _, name := range c.Services {
+		subjects = append(subjects, ServiceSubject(name), EndpointsSubject(name))
+	}
+	held := map[Subject]*Service{}
+	for _, s := range subjects {
+		service := m.full.content(s).service
+		if e := m.entries.bySubject[s]; e != nil && e.value.Load() != nil {
+			service = e.value.Load().service
+		}
+		if service != nil {
+			held[s] = service
+		}
+	}
+	return held
+}
+
+// HasEntry reports whether a lookup of s needs no further room in the Budget.
+func (m *Mirror) HasEntry(s Subject) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.entries.bySubject[s] != nil
 }
 
 // refresh is one call of Mirror.Refresh. The caller of each method holds the mirror's mu.

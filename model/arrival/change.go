@@ -76,6 +76,7 @@ func (c *Change) IsMissingFrom(datacenter string, held []*catalog.Instance, drai
 // Reasons why an agent that answers does not confirm.
 const (
 	Behind      inquiry.Cause = "behind"
+	NoTarget    inquiry.Cause = "no-target"
 	QueryBehind inquiry.Cause = "query-behind"
 	ProxyBehind inquiry.Cause = "proxy-behind"
 	Unsaved     inquiry.Cause = "unsaved"

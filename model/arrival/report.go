@@ -16,6 +16,9 @@ const (
 	MaintenancePath = "/v1/arrival/maintenance"
 )
 
+// WaitParameter names the wait that a request continues. A request without it begins a new wait.
+const WaitParameter = "id"
+
 // Limits is the part of the manual that lists what no wait covers.
 const Limits = "docs/guides/wait.md#what-no-wait-covers"
 
@@ -108,6 +111,8 @@ func textOf(c inquiry.Cause) string {
 		return "has failed; if it still runs or starts without servers, it may give out the instances"
 	case Behind:
 		return "has not received the change"
+	case NoTarget:
+		return "has the change, but cannot reach or cache the failover target that replaces the instances"
 	case QueryBehind:
 		return "could not renew the cached result of a prepared query"
 	case ProxyBehind:

@@ -3,6 +3,8 @@ package drainops
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 	"iter"
 	"maps"
@@ -35,7 +37,7 @@ func (s *Ops) drainArrival(ctx context.Context, in *rpc.DrainArrivalRequest) (*a
 	if err != nil {
 		return nil, err
 	}
-	return s.arrival(ctx, v, func() *awaited {
+	return s.arrival(ctx, v, in.Wait, func() *awaited {
 		_, all := s.Store.State().Drains(nil)
 		for _, d := range catalog.ActiveDrains(all, time.Now()) {
 			if d.ID == in.ID {
@@ -69,7 +71,7 @@ func (s *Ops) maintenanceArrival(ctx context.Context, in *rpc.MaintenanceArrival
 	if err != nil {
 		return nil, err
 	}
-	return s.arrival(ctx, v, func() *awaited {
+	return s.arrival(ctx, v, in.Wait, func() *awaited {
 		_, checks := s.Store.State().NodeChecks(nil, in.Node)
 		for _, c := range checks {
 			if c.IsMaintenance() && c.Status == catalog.Critical && catalog.EqualFold(c.ServiceID, in.ServiceID) {
@@ -91,7 +93,8 @@ func (s *Ops) needMaintenance(v *authz.Filter, in *rpc.MaintenanceArrivalRequest
 }
 
 // arrival asks the agents about the change that find returns. A report counts only if the change still holds afterwards.
-func (s *Ops) arrival(ctx context.Context, v *authz.Filter, find func() *awaited) (*arrival.Report, error) {
+func (s *Ops) arrival(ctx context.Context, v *authz.Filter, name string, find func() *awaited) (*arrival.Report, error) {
+	caller := sha256.Sum256([]byte(cmp.Or(name, rand.Text())))
 	var asked waitKey
 	var report *arrival.Report
 	for {
@@ -99,7 +102,7 @@ func (s *Ops) arrival(ctx context.Context, v *authz.Filter, find func() *awaited
 		if a == nil {
 			return (&arrival.Report{Ended: true}).Judged(), nil
 		}
-		a.key.cluster, a.key.epoch = cluster.ID, cluster.Epoch
+		a.key.cluster, a.key.epoch, a.key.caller = cluster.ID, cluster.Epoch, caller
 		if report != nil && a.key == asked {
 			return report, nil
 		}
@@ -138,6 +141,9 @@ func (s *Ops) poll(ctx context.Context, v *authz.Filter, a *awaited) (*arrival.R
 		r.Judged()
 		r.Final = r.Final && r.Nowhere == 0 // the alias check of a sidecar follows its service a moment later
 		return r, nil
+	}
+	if !s.coversInstance(&a.change.Drain) {
+		r.Notes = append(r.Notes, "the drain selects no instance; check its spelling")
 	}
 	if hasServers {
 		r.Notes = append(r.Notes, "the service consul has only drained instances")

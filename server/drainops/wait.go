@@ -26,8 +26,7 @@ const (
 	askAll
 )
 
-// wait is the leader's memory of which agents have confirmed a change. All callers that wait for that change share it. A new leader
-// begins again. waits.mu guards the fields.
+// wait is the leader's memory of which agents have confirmed a change. A new leader begins again. waits.mu guards the fields.
 type wait struct {
 	change   arrival.Change
 	ttl      time.Duration // the longest in the instances' metadata

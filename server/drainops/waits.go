@@ -3,6 +3,7 @@ package drainops
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"maps"
 	"slices"
 	"sync"
@@ -21,12 +22,13 @@ const (
 	roundPause = time.Second
 	// waitMemory is how long a wait outlasts its last caller.
 	waitMemory = 10 * time.Second
-	// maxWaits limits the different changes that are awaited at once.
+	// maxWaits limits the waits at once.
 	maxWaits = 4096
 )
 
-// waitKey identifies a drain, or one period of maintenance, within one history of the cluster.
+// waitKey identifies one wait for a drain or for one period of maintenance, within one history of the cluster.
 type waitKey struct {
+	caller    [sha256.Size]byte // a later wait must ask the agents that have joined meanwhile
 	cluster   string
 	epoch     uint64
 	node, id  string

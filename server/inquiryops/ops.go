@@ -104,9 +104,11 @@ func (s *Ops) serveRemote(ctx context.Context, in *rpc.InquiryRequest) (*rpc.Inq
 	if err != nil {
 		return nil, err
 	}
-	if !v.Under(acl.Node, "", acl.Read) || s.OfLocalMachine(in.Token) {
-		return nil, acl.ErrMissingPermission("Permission denied: asking the agents needs node:read for all nodes, " +
-			"and a token that does not belong to a machine of this datacenter")
+	if !v.Under(acl.Node, "", acl.Read) {
+		return nil, acl.ErrMissingPermission("Permission denied: the token lacks permission 'node:read' on all nodes, so it cannot ask the agents")
+	}
+	if s.OfLocalMachine(in.Token) {
+		return nil, acl.ErrMissingPermission("Permission denied: only a leader asks the agents, and it does not use a machine's local token")
 	}
 	select {
 	case s.remote <- struct{}{}:

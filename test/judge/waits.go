@@ -100,7 +100,7 @@ func (c *changer) awaitArrival(through *machine, id string) arrival.State {
 	defer cancel()
 	last := arrival.Report{State: arrival.Degraded}
 	for !last.Final && c.rest(ctx, 250*time.Millisecond) {
-		if reply, err := c.operate(ctx, through, http.MethodGet, arrival.DrainPath+id, nil); err == nil {
+		if reply, err := c.operate(ctx, through, http.MethodGet, arrival.DrainPath+id+"?id=operator", nil); err == nil {
 			_ = json.Unmarshal(reply, &last) // the state stays degraded otherwise
 		}
 	}

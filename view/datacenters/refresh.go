@@ -9,9 +9,18 @@ import (
 
 // Refresh is view.Mirror.Refresh for the mirror of c's datacenter. It reports true if there is no such mirror.
 func (w *Views) Refresh(ctx context.Context, c *arrival.Change) bool {
-	if m, mirrored := w.deps.Own.(*view.Mirror); mirrored && w.own(c.Datacenter) {
-		return m.Refresh(ctx, c)
+	m := w.mirrorOf(c.Datacenter)
+	return m == nil || m.Refresh(ctx, c)
+}
+
+// mirrorOf returns the mirror of a datacenter, or nil. It creates none.
+func (w *Views) mirrorOf(dc string) *view.Mirror {
+	if w.own(dc) {
+		m, _ := w.deps.Own.(*view.Mirror) // nil on a server
+		return m
 	}
-	r := (*w.mirrors.Load())[c.Datacenter]
-	return r == nil || r.mirror.Refresh(ctx, c)
+	if r := (*w.mirrors.Load())[dc]; r != nil {
+		return r.mirror
+	}
+	return nil
 }

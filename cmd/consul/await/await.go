@@ -3,9 +3,11 @@ package await
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"time"
 
 	"consul.internal/cmd/consul/command"
@@ -26,7 +28,10 @@ const ExitCodes = `Exit code 0: all agents have confirmed; 1: an error; 2: a liv
 a service has nowhere to go, a TTL remains, or the change has ended; 4: only failed agents,
 earlier releases or silent datacenters remain. See docs/guides/wait.md.`
 
-var errNegative = errors.New("-timeout is negative: give a duration such as 2m")
+var (
+	errNegative = errors.New("-timeout is negative: give a duration such as 2m")
+	errOldAgent = errors.New("the agent runs a release before 0.7.0: upgrade it first")
+)
 
 // Waiter waits for the arrival of one change.
 type Waiter struct {
@@ -69,7 +74,7 @@ func (w *Waiter) ask(ctx context.Context, client *api.Client, path, datacenter s
 	r := new(arrival.Report)
 	_, err := client.Raw().Query(path, r, (&api.QueryOptions{Datacenter: datacenter}).WithContext(ctx))
 	if command.HTTPStatus(err) == http.StatusNotFound && agentIsOld(client) {
-		err = errors.New("the agent runs a release before 0.7.0: upgrade it first")
+		err = errOldAgent
 	}
 	return r, err
 }
@@ -92,11 +97,12 @@ func (w *Waiter) Wait(client *api.Client, path, datacenter string) (Result, erro
 		return Result{}, command.Failure("Error: %s", errNegative)
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
+	named := command.WithParameters(context.Background(), url.Values{arrival.WaitParameter: {rand.Text()}})
+	ctx, cancel := context.WithTimeout(named, w.timeout)
 	defer cancel()
 	defer w.showProgress("")
 	w.showProgress("asking the agents")
-	last, err := w.ask(context.Background(), client, path, datacenter)
+	last, err := w.ask(named, client, path, datacenter)
 	for !last.Final && !isRefusal(err) {
 		w.showProgress(progress(last))
 		if !sleep.For(ctx, pause) {
@@ -114,7 +120,7 @@ func (w *Waiter) Wait(client *api.Client, path, datacenter string) (Result, erro
 
 func isRefusal(err error) bool {
 	status := command.HTTPStatus(err)
-	return status/100 == 4 && status != http.StatusTooManyRequests
+	return errors.Is(err, errOldAgent) || (status/100 == 4 && status != http.StatusTooManyRequests)
 }
 
 func progress(r *arrival.Report) string {

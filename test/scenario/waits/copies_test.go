@@ -115,3 +115,34 @@ func TestRestartedLeaderIsAhead(t *testing.T) {
 		o.run("1s1", "drain wait -timeout=10s "+id, 0, "5 of 5 agents")
 	})
 }
+
+// TestAgentsFetchTheFailoverTarget has one agent that has used the names, and one that has only its full copy.
+func TestAgentsFetchTheFailoverTarget(t *testing.T) {
+	withApp(t, "1s1 1c1 1c2 2s1", nil, func(s *lab.Sites, o operator) {
+		for _, service := range []string{"solo", "app"} {
+			o.place("1s1", 1, service, `,"Tags":["main"]`)
+			o.place("2s1", 2, service, `,"Tags":["main"]`)
+			s.Resolver(service, `"Failover": {"*": {"Datacenters": ["dc2"]}}`)
+		}
+		const names = "solo.service solo.service.any main.app.service"
+		s.Eventually(lab.Freshness, "at first", s.Answers("1c1", names, "NOERROR 10.9.0.1"))
+		time.Sleep(10 * time.Second)
+		o.run("1s1", drainW1+" -wait", 0, "4 of 4 agents")
+		s.Down("1s1", "1c1", "1c2")
+		s.Up("1c1", "1c2")
+		s.Expect("restarted", "1c1 1c2", names, staleRest)
+		time.Sleep(time.Minute)
+		s.Expect("a minute later", "1c1 1c2", names, staleRest)
+	})
+}
+
+func TestLaterWaitAsksReturnedAgent(t *testing.T) {
+	withApp(t, "1s1 1c1", nil, func(s *lab.Sites, o operator) {
+		s.Must(s.Leave(s.Nodes["1c1"]))
+		id := idIn(o.run("1s1", drainW1+" -wait", 0, "1 of 1 agents"))
+		cutServerPort(s, "1c1")
+		s.Up("1c1")
+		time.Sleep(3 * time.Second)
+		o.run("1s1", "drain wait -timeout=0s "+id, 2, "1 of 2 agents")
+	})
+}
