@@ -160,8 +160,9 @@ func (c *changer) failNearlyAll(random *rand.Rand) {
 func (c *changer) changeDrains(random *rand.Rand) {
 	anyone := pick(random, c.all(c.dc))
 	if random.IntN(4) == 0 {
-		var list []struct{ ID string }
-		if json.Unmarshal(c.try(c.ctx, anyone, http.MethodGet, "/v1/drains", nil), &list) == nil && len(list) > 0 {
+		var list []*catalog.Drain
+		_ = json.Unmarshal(c.try(c.ctx, anyone, http.MethodGet, "/v1/drains", nil), &list) // the list stays empty otherwise
+		if list = slices.DeleteFunc(list, isPatchDrain); len(list) > 0 {
 			c.try(c.ctx, anyone, http.MethodDelete, "/v1/drain/"+pick(random, list).ID, nil)
 		}
 		return
@@ -301,7 +302,9 @@ func (w *world) readSteering(s *state.State, nodes []*catalog.Inventory) model.S
 	}
 	_, drains := s.Drains(nil)
 	for _, d := range drains {
-		c.Drains = append(c.Drains, model.Drain{Zone: d.Zone, Rack: d.NodeMeta["rack"], Service: d.Service, Until: d.Until.Sub(w.began)})
+		if !isPatchDrain(d) {
+			c.Drains = append(c.Drains, model.Drain{Zone: d.Zone, Rack: d.NodeMeta["rack"], Service: d.Service, Until: d.Until.Sub(w.began)})
+		}
 	}
 	return c
 }

@@ -27,6 +27,9 @@ const (
 	rareLook = 8
 )
 
+// isPatchDrain reports whether d is this operator's drain. It covers no steered instance, and nobody else cancels it.
+func isPatchDrain(d *catalog.Drain) bool { return d.Node() == fmt.Sprint(patched, 1) }
+
 // waitScope is what the limit of R7 depends on.
 type waitScope struct {
 	members   []*machine
