@@ -1,7 +1,7 @@
 #!/bin/bash
 # bench-scale.sh BINARY: measures what agents cost real servers, at 1,000 and at AGENTS.
 # With CALLS=false they only follow names. It runs in a network namespace of its own, which needs root,
-# and takes up to 1 MiB of memory for each agent.
+# and takes up to 1.5 MiB of memory for each agent.
 set -euo pipefail
 binary=$(realpath "$1")
 agents=${AGENTS:-10000}

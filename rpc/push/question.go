@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/inquiry"
@@ -22,6 +23,9 @@ const (
 	questionMark = 0xfd
 	// maxQuestions limits the questions on which an agent works at once. It ignores further ones.
 	maxQuestions = 16
+	// questionWindow limits the agents whose answers to one question are outstanding. Thousands of answers at once would delay
+	// the heartbeats, and the agents would mark their names stale.
+	questionWindow = 256
 )
 
 type numbered[T any] struct {
@@ -33,7 +37,7 @@ type numbered[T any] struct {
 type question struct {
 	number  uint64
 	frames  []byte
-	replies chan reply // has room for all connections
+	replies chan reply // has room for all outstanding answers
 }
 
 type reply struct {
@@ -52,26 +56,35 @@ type questions struct {
 }
 
 // Ask puts a question to the connected client agents in the audience, until all have answered or ctx is done. It calls got once for
-// each connection, with the folded node name.
+// each connection, with the folded node name. Agents whose turn has not come in time count as late.
 func (s *Server) Ask(ctx context.Context, q rpc.Question, to rpc.Audience, got func(node string, a rpc.Answer)) error {
 	asked := &question{number: s.lastQuestion.Add(1)}
 	var err error
 	if asked.frames, err = appendMessage([]byte{0, 0, 0, 1, questionMark}, s.codec, numbered[rpc.Question]{asked.number, q}); err != nil {
 		return err
 	}
-	waiting := s.answerers(to)
-	asked.replies = make(chan reply, len(waiting))
-	for c := range waiting {
-		c.ask(asked)
-	}
-	for len(waiting) > 0 && ctx.Err() == nil {
-		select {
-		case r := <-asked.replies:
-			got(waiting[r.from], r.answer)
-			delete(waiting, r.from)
-		case <-ctx.Done():
+	all, waiting := s.answerers(to), map[*conn]string{}
+	asked.replies = make(chan reply, questionWindow)
+	awaitFewerThan := func(n int) {
+		for len(waiting) >= n && ctx.Err() == nil {
+			select {
+			case r := <-asked.replies:
+				got(waiting[r.from], r.answer)
+				delete(waiting, r.from)
+			case <-ctx.Done():
+			}
 		}
 	}
+	lastStart := time.Now().Add(rpc.ServerAnswerTime - rpc.AgentAnswerTime)
+	for c, node := range all {
+		if awaitFewerThan(questionWindow); ctx.Err() != nil || time.Now().After(lastStart) {
+			got(node, rpc.Answer{Cause: inquiry.Late})
+			continue
+		}
+		waiting[c] = node
+		c.ask(asked)
+	}
+	awaitFewerThan(1)
 	for c, node := range waiting {
 		c.questions.remove(asked.number)
 		got(node, rpc.Answer{Cause: c.questions.silence()})

@@ -80,9 +80,9 @@ func BenchmarkAgents(b *testing.B) {
 		b.Skip("without -binary; see make bench-scale")
 	}
 	// A garbage collection would delay all played agents by seconds, and they would take their
-	// servers for dead. Without it, each takes up to 1 MiB.
+	// servers for dead. Without it, each takes up to 1.5 MiB.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(*number+1000) << 20))
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(*number*3/2+1000) << 20))
 	c := &cluster{b: b}
 	for i := range *serving {
 		c.servers = append(c.servers, newServer(i+1, *serving))
