@@ -31,9 +31,7 @@ func (d *Daemon) answer(ctx context.Context, q rpc.Question) rpc.Answer {
 // confirm brings every part that holds instances up to a change, in memory and then on disk. DNS and the steered port read the views.
 func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answer) {
 	v, own := &d.views, d.settings.Node.Datacenter
-	dns := &d.latest.Load().DNS
-	client := resolve.Name{Client: steer.Client{Datacenter: own}, Datacenters: d.pools.CurrentRoster(d.hasLeader()), OnlyPassing: dns.OnlyPassing}
-	a.TTL = authdns.LongestServiceTTL(dns.ServiceTTL, c)
+	a.TTL = authdns.LongestServiceTTL(d.latest.Load().DNS.ServiceTTL, c)
 	if d.store != nil {
 		a = d.srv.Drains.ConfirmStored(ctx, c, a)
 	}
@@ -41,7 +39,7 @@ func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answ
 	case a.Cause != "":
 	case !v.all.Refresh(ctx, c):
 		a.Cause = arrival.Behind
-	case !v.all.LoadReplacements(ctx, c, client):
+	case !v.all.LoadReplacements(ctx, c, d.asClient()):
 		a.Cause = arrival.NoTarget
 	case !v.queries.Refresh(ctx, c):
 		a.Cause = arrival.QueryBehind
@@ -51,6 +49,19 @@ func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answ
 		a.Cause = arrival.Unsaved
 	}
 	return a
+}
+
+// asClient describes this agent as the origin of a lookup.
+func (d *Daemon) asClient() resolve.Name {
+	return resolve.Name{
+		Client:      steer.Client{Datacenter: d.settings.Node.Datacenter},
+		Datacenters: d.pools.CurrentRoster(d.hasLeader()), OnlyPassing: d.latest.Load().DNS.OnlyPassing,
+	}
+}
+
+// findSpares is a server.Deps.FindSpares. The views are created after the server.
+func (d *Daemon) findSpares(ctx context.Context, c *arrival.Change) []string {
+	return d.views.all.FindSpares(ctx, c, d.asClient())
 }
 
 // askClients is a server.Deps.AskClients. The router is created after the server.

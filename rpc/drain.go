@@ -56,7 +56,7 @@ var (
 )
 
 // arrivalTime covers a round that is under way, two rounds of the caller's own, and the previews.
-const arrivalTime = 4 * DatacenterAnswerTime
+const arrivalTime = 5 * DatacenterAnswerTime
 
 // DrainArrivalRequest identifies a drain by its full ID. It needs operator:write.
 type DrainArrivalRequest struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/model/arrival"
 	"consul.internal/model/backup"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
@@ -71,6 +72,8 @@ type Deps struct {
 	Answer func(context.Context, rpc.Question) rpc.Answer
 	// AskClients asks the client agents that have a push session with this server; see push.Server.Ask.
 	AskClients func(ctx context.Context, q rpc.Question, to rpc.Audience, got func(node string, a rpc.Answer)) error
+	// FindSpares returns the value for a drain's arrival.Change.Spares.
+	FindSpares func(context.Context, *arrival.Change) []string
 	// RefusedAgents returns the client agents whose DNS token this server has refused.
 	RefusedAgents func() []string
 	// Twins returns the nodes whose name is claimed by two running agents.

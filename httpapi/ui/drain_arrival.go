@@ -3,6 +3,7 @@ package ui
 import (
 	"cmp"
 	"errors"
+	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/arrival"
@@ -12,10 +13,11 @@ import (
 
 type drainArrivalData struct {
 	*arrival.Report
-	Drain *catalog.Drain
-	Shown []arrival.Gap
-	More  int
-	Back  string
+	Drain   *catalog.Drain
+	Shown   []arrival.Gap
+	More    int
+	Back    string
+	TTLEnds string
 }
 
 // drainArrival asks the agents once about the drain whose ID is in ?arrival. The page does not refresh itself, because asking wakes
@@ -35,6 +37,9 @@ func drainArrival(c *call, pg *page) error {
 	}
 	shown := r.Gaps[:min(len(r.Gaps), itemsPerPage)]
 	pg.Title = "Arrival of the drain of " + active[at].Selection()
-	pg.Data = &drainArrivalData{Report: r, Drain: active[at], Shown: shown, More: len(r.Gaps) - len(shown), Back: c.afterDrain(c.q)}
+	pg.Data = &drainArrivalData{
+		Report: r, Drain: active[at], Shown: shown, More: len(r.Gaps) - len(shown), Back: c.afterDrain(c.q),
+		TTLEnds: time.Now().Add(time.Duration(r.TTLSeconds) * time.Second).UTC().Format(time.DateTime + " MST"),
+	}
 	return nil
 }

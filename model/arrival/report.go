@@ -44,6 +44,8 @@ type Report struct {
 	Final bool
 	// Ended is set if the drain or the maintenance does not exist.
 	Ended bool
+	// Unmatched is set if the drain selects neither a node nor an instance.
+	Unmatched bool
 	// Agents counts the members of the datacenters that have answered.
 	Agents, Confirmed int
 	Gaps              []Gap // the degraded ones come first
@@ -56,6 +58,9 @@ type Report struct {
 	Notes []string
 }
 
+// MaxNamed limits the members that a Report names for one cause in one datacenter.
+const MaxNamed = 500
+
 // Gap is a member that has not confirmed, or a datacenter that could not be asked.
 type Gap struct {
 	State      State
@@ -63,8 +68,10 @@ type Gap struct {
 	Node       string `json:",omitempty"`
 	// Hidden counts the members with this cause whose names the token may not read.
 	Hidden int `json:",omitempty"`
-	Cause  inquiry.Cause
-	Text   string
+	// More counts the members with this cause beyond MaxNamed.
+	More  int `json:",omitempty"`
+	Cause inquiry.Cause
+	Text  string
 }
 
 // Subject returns what g.Text is about, such as "app-7 (fra)".
@@ -72,6 +79,8 @@ func (g Gap) Subject() string {
 	switch {
 	case g.Node != "":
 		return fmt.Sprintf("%s (%s)", g.Node, g.Datacenter)
+	case g.More > 0:
+		return fmt.Sprintf("%d not listed (%s)", g.More, g.Datacenter)
 	case g.Hidden > 0:
 		return fmt.Sprintf("%d that the token may not read (%s)", g.Hidden, g.Datacenter)
 	}
@@ -94,7 +103,7 @@ func (r *Report) Judged() *Report {
 		return cmp.Or(cmp.Compare(a.State, b.State), cmp.Compare(a.Datacenter, b.Datacenter), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Cause, b.Cause))
 	})
 	switch {
-	case r.Ended, r.TTLSeconds > 0, r.Nowhere > 0:
+	case r.Ended, r.Unmatched, r.TTLSeconds > 0, r.Nowhere > 0:
 		r.State = Degraded
 	case len(r.Gaps) > 0:
 		r.State = r.Gaps[0].State
@@ -131,6 +140,9 @@ func textOf(c inquiry.Cause) string {
 func (r *Report) Obstacles() (lines []string) {
 	if r.Ended {
 		lines = append(lines, "The change has ended, so the instances are in the answers again.")
+	}
+	if r.Unmatched {
+		lines = append(lines, "The drain selects nothing in its datacenter: check the spelling and the datacenter.")
 	}
 	if r.Nowhere > 0 {
 		names := slices.Clone(r.NowhereNames)

@@ -129,7 +129,8 @@ func (s *Ops) poll(ctx context.Context, v *authz.Filter, a *awaited) (*arrival.R
 		return r, err
 	}
 	nowhere, hasServers := s.nowhere(ctx, &a.change)
-	if !s.waits.noteNowhere(a.key, w, nowhere) {
+	if !s.waits.noteNowhere(w, nowhere) || (r.State == arrival.Arrived && s.hasNewSpare(ctx, &w.begun)) {
+		s.waits.forget(a.key, w)
 		return nil, nil
 	}
 	for _, service := range nowhere {
@@ -142,14 +143,18 @@ func (s *Ops) poll(ctx context.Context, v *authz.Filter, a *awaited) (*arrival.R
 		r.Final = r.Final && r.Nowhere == 0 // the alias check of a sidecar follows its service a moment later
 		return r, nil
 	}
-	if !s.coversInstance(&a.change.Drain) {
-		r.Notes = append(r.Notes, "the drain selects no instance; check its spelling")
-	}
+	r.Unmatched = s.selectsNothing(&a.change.Drain)
 	if hasServers {
 		r.Notes = append(r.Notes, "the service consul has only drained instances")
 	}
 	r.Notes = append(r.Notes, s.strandedNotes(ctx, v, &a.change.Drain)...)
 	return r.Judged(), nil
+}
+
+// selectsNothing reports whether d may be mistyped. A node without services can be drained on purpose.
+func (s *Ops) selectsNothing(d *catalog.Drain) bool {
+	_, isNode := s.Store.State().Node(d.Node())
+	return !(isNode && d.Service == "") && !s.coversInstance(d)
 }
 
 // beginWait derives the question for the agents from the catalog.
@@ -165,8 +170,20 @@ func (s *Ops) beginWait(ctx context.Context, c arrival.Change) *wait {
 	if c.AllServices = len(leading) > arrival.MaxServices; !c.AllServices {
 		c.Services = slices.Sorted(maps.Keys(leading))
 	}
-	w.change = c
+	c.Spares = s.findSpares(ctx, &c)
+	w.change, w.begun = c, c
 	return w
+}
+
+func (s *Ops) findSpares(ctx context.Context, c *arrival.Change) []string {
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	return s.deps.FindSpares(ctx, c)
+}
+
+// hasNewSpare reports whether a datacenter has taken over since the agents were told which ones to fetch.
+func (s *Ops) hasNewSpare(ctx context.Context, c *arrival.Change) bool {
+	return slices.ContainsFunc(s.findSpares(ctx, c), func(dc string) bool { return !slices.Contains(c.Spares, dc) })
 }
 
 // selected yields the services that have a selected instance or mesh endpoint, with all their instances and endpoints.

@@ -2,6 +2,9 @@
 package drainops
 
 import (
+	"context"
+
+	"consul.internal/model/arrival"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"consul.internal/server/inquiryops"
@@ -9,9 +12,10 @@ import (
 )
 
 type Deps struct {
-	Inquiries *inquiryops.Ops
-	DNSToken  func() string
-	Position  func() view.Position // of this server's feed
+	Inquiries  *inquiryops.Ops
+	DNSToken   func() string
+	FindSpares func(context.Context, *arrival.Change) []string
+	Position   func() view.Position // of this server's feed
 }
 
 // Ops implements the RPC handlers and the leader task for drains.

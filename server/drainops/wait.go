@@ -28,9 +28,10 @@ const (
 
 // wait is the leader's memory of which agents have confirmed a change. A new leader begins again. waits.mu guards the fields.
 type wait struct {
-	change   arrival.Change
-	ttl      time.Duration // the longest in the instances' metadata
-	nowhere  []string      // the services that gave out a selected instance when the wait last looked
+	begun    arrival.Change // immutable
+	change   arrival.Change // its position can be lowered
+	ttl      time.Duration  // the longest in the instances' metadata
+	nowhere  []string       // the services that gave out a selected instance when the wait last looked
 	stage    stage
 	sites    map[string]*site // by datacenter
 	complete bool             // sites has all datacenters
@@ -140,17 +141,27 @@ func (w *wait) report(namer func(datacenter string) func(node string) bool) *arr
 		if s.cause != "" {
 			r.Gaps = append(r.Gaps, arrival.Gap{Datacenter: dc, Cause: s.cause})
 		}
-		mayName, hidden := namer(dc), map[inquiry.Cause]int{}
-		for node, cause := range s.gaps {
-			if mayName(node) {
-				r.Gaps = append(r.Gaps, arrival.Gap{Datacenter: dc, Node: node, Cause: cause})
-			} else {
-				hidden[cause]++
-			}
-		}
-		for cause, n := range hidden {
-			r.Gaps = append(r.Gaps, arrival.Gap{Datacenter: dc, Hidden: n, Cause: cause})
-		}
+		r.Gaps = append(r.Gaps, s.describeGaps(dc, namer(dc))...)
 	}
 	return r.Judged()
+}
+
+func (s *site) describeGaps(dc string, mayName func(node string) bool) (gaps []arrival.Gap) {
+	hidden, readable := map[inquiry.Cause]int{}, map[inquiry.Cause]int{}
+	for node, cause := range s.gaps {
+		if !mayName(node) {
+			hidden[cause]++
+		} else if readable[cause]++; readable[cause] <= arrival.MaxNamed {
+			gaps = append(gaps, arrival.Gap{Datacenter: dc, Node: node, Cause: cause})
+		}
+	}
+	for cause, n := range hidden {
+		gaps = append(gaps, arrival.Gap{Datacenter: dc, Hidden: n, Cause: cause})
+	}
+	for cause, n := range readable {
+		if n > arrival.MaxNamed {
+			gaps = append(gaps, arrival.Gap{Datacenter: dc, More: n - arrival.MaxNamed, Cause: cause})
+		}
+	}
+	return gaps
 }

@@ -2,6 +2,7 @@ package drainops
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -30,5 +31,19 @@ func TestClientsConfirmAgainAfterTheServers(t *testing.T) {
 	}
 	if r := w.report(func(string) func(string) bool { return nil }); !w.isDone() || r.State != arrival.Arrived || r.Confirmed != 3 {
 		t.Errorf("got %+v, want 3 confirmations", r)
+	}
+}
+
+func TestReportCountsTheMembersThatItDoesNotName(t *testing.T) {
+	s := site{gaps: inquiry.Gaps{"rare": inquiry.Failed}}
+	for i := range arrival.MaxNamed + 7 {
+		s.gaps.Add(strconv.Itoa(i), inquiry.Late)
+	}
+	var subjects []string
+	for _, g := range s.describeGaps("fra", func(string) bool { return true }) {
+		subjects = append(subjects, g.Subject())
+	}
+	if len(subjects) != arrival.MaxNamed+2 || !slices.Contains(subjects, "rare (fra)") || !slices.Contains(subjects, "7 not listed (fra)") {
+		t.Errorf("got %q", subjects)
 	}
 }

@@ -140,17 +140,23 @@ func (ws *waits) round(ctx context.Context) {
 	}
 }
 
-// noteNowhere records which services have nowhere to go now. It reports false, and forgets the wait, if one has found a way since the
-// wait last looked: the agents have confirmed a position at which that service still gave out the instance.
-func (ws *waits) noteNowhere(key waitKey, w *wait, now []string) bool {
+// noteNowhere records which services have nowhere to go now. It reports false if they have found a way since the wait last looked:
+// the agents have confirmed a position at which those services still gave out the instance.
+func (ws *waits) noteNowhere(w *wait, now []string) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if len(now) > 0 || len(w.nowhere) == 0 {
-		w.nowhere = now
-		return true
+	if len(now) == 0 && len(w.nowhere) > 0 {
+		return false
 	}
+	w.nowhere = now
+	return true
+}
+
+// forget makes the next call of join begin again.
+func (ws *waits) forget(key waitKey, w *wait) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
 	if ws.all[key] == w {
 		delete(ws.all, key)
 	}
-	return false
 }

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
+	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/view"
 	"consul.internal/view/resolve"
@@ -20,7 +22,7 @@ import (
 // A drained instance answers a name that has nothing else. An agent that has the drain, but has never needed the failover target,
 // would thus return to the instance as soon as it is cut off. It therefore looks up the targets before it confirms.
 
-// parallelLoads limits the names that LoadReplacements resolves at once.
+// parallelLoads limits the names that are resolved at once.
 const parallelLoads = 16
 
 var errNoRoom = fault.Newf(fault.Unavailable, "the agent's cache is full")
@@ -34,22 +36,56 @@ type displaced struct {
 // LoadReplacements looks up the targets that take over from the instances of a drain, and reports whether the agent now has them. Call it
 // after Refresh. from describes this agent as a client.
 func (w *Views) LoadReplacements(ctx context.Context, c *arrival.Change, from resolve.Name) bool {
-	if c.IsMaintenance() { // such an instance is never given out
+	var lacking atomic.Bool
+	w.forEachDisplaced(ctx, c, from, func(n *resolve.Name) {
+		if ctx.Err() != nil || !isSettled(n, n.Route(ctx, ctx).Choose(ctx)) || !loadSpare(ctx, n, c.Spares) {
+			lacking.Store(true)
+		}
+	})
+	return !lacking.Load()
+}
+
+// loadSpare is like a lookup below any.consul that searches only some datacenters.
+func loadSpare(ctx context.Context, n *resolve.Name, spares []string) bool {
+	if len(spares) == 0 {
 		return true
 	}
-	var loads errgroup.Group
-	loads.SetLimit(parallelLoads)
-	var lacking atomic.Bool
-	for name := range w.displacedBy(ctx, c, from.OnlyPassing) {
-		loads.Go(func() error {
-			if ctx.Err() != nil || !w.loadReplacement(ctx, name, from) {
-				lacking.Store(true)
+	known := slices.Clone(n.Datacenters(ctx).All())
+	n.Datacenters = roster.Of(slices.DeleteFunc(known, func(dc string) bool { return !slices.Contains(spares, dc) })...)
+	return isSettled(n, n.Everywhere(ctx, ctx, false).Choose(ctx))
+}
+
+// FindSpares returns the value for c.Spares. Only the leader searches, because that opens a session for every datacenter.
+func (w *Views) FindSpares(ctx context.Context, c *arrival.Change, from resolve.Name) []string {
+	var mu sync.Mutex
+	found := map[string]bool{}
+	w.forEachDisplaced(ctx, c, from, func(n *resolve.Name) {
+		choice := n.Everywhere(ctx, ctx, false).Choose(ctx)
+		mu.Lock()
+		defer mu.Unlock()
+		for _, t := range choice.Used {
+			if choice.HasHealthy() && !w.own(t.Datacenter) {
+				found[t.Datacenter] = true
 			}
+		}
+	})
+	return slices.Sorted(maps.Keys(found))
+}
+
+// forEachDisplaced calls visit concurrently for the names that c may send to another target.
+func (w *Views) forEachDisplaced(ctx context.Context, c *arrival.Change, from resolve.Name, visit func(*resolve.Name)) {
+	if c.IsMaintenance() { // such an instance is never given out
+		return
+	}
+	var visits errgroup.Group
+	visits.SetLimit(parallelLoads)
+	for name := range w.displacedBy(ctx, c, from.OnlyPassing) {
+		visits.Go(func() error {
+			visit(w.lookupOf(name, from))
 			return nil
 		})
 	}
-	_ = loads.Wait() // no load returns an error
-	return !lacking.Load()
+	_ = visits.Wait() // no visit returns an error
 }
 
 // displacedBy returns the names of which this agent has a copy that may be left with drained instances alone, and the names that lead
@@ -117,8 +153,8 @@ func exhaustedTags(c *arrival.Change, s *view.Service, onlyPassing bool) []strin
 	return slices.Collect(maps.Keys(drained))
 }
 
-// loadReplacement resolves one name. It reports false if the name has no healthy instance, and a target is not current here.
-func (w *Views) loadReplacement(ctx context.Context, name displaced, n resolve.Name) bool {
+// lookupOf completes n for one name.
+func (w *Views) lookupOf(name displaced, n resolve.Name) *resolve.Name {
 	n.Service, n.Now, n.Source, n.Tagged = name.Name, time.Now(), w.sourceWithoutEviction(name.Kind), name.tag != ""
 	n.OneHop = name.Kind == view.KindService
 	if n.Tagged {
@@ -128,23 +164,19 @@ func (w *Views) loadReplacement(ctx context.Context, name displaced, n resolve.N
 			})
 		}
 	}
-	isSettled := func(choice steer.Choice) bool {
-		// The leader only notes a tag without a target, so a lost datacenter must not hold it back here.
-		doubtful := func(t steer.Target) bool {
-			if t.Lost {
-				return !n.Tagged
-			}
-			hidden := errors.Is(t.Err, fault.Denied) && len(choice.Used) == 0 // the DNS token may not read the name at all
-			return t.State != steer.Current && !hidden
+	return &n
+}
+
+// isSettled reports false if a name has no healthy instance, and one of its targets is not current here.
+func isSettled(n *resolve.Name, choice steer.Choice) bool {
+	doubtful := func(t steer.Target) bool {
+		if t.Lost {
+			return !n.Tagged // the leader only notes a tag without a target, so a lost datacenter must not hold it back here
 		}
-		return choice.HasHealthy() || !slices.ContainsFunc(choice.Targets, doubtful)
+		hidden := errors.Is(t.Err, fault.Denied) && len(choice.Used) == 0 // the DNS token may not read the name at all
+		return t.State != steer.Current && !hidden
 	}
-	choice := n.Route(ctx, ctx).Choose(ctx)
-	if !choice.HasHealthy() { // a search below any.consul would open a session for every datacenter
-		return isSettled(choice)
-	}
-	sameService := slices.ContainsFunc(choice.Used, func(t steer.Target) bool { return catalog.EqualFold(t.Service, name.Name) })
-	return !sameService || isSettled(n.Everywhere(ctx, ctx, false).Choose(ctx))
+	return choice.HasHealthy() || !slices.ContainsFunc(choice.Targets, doubtful)
 }
 
 // sourceWithoutEviction looks up services or endpoints, unless that could displace another copy.

@@ -25,8 +25,8 @@ const (
 
 // ExitCodes is the part of a command's help that explains the result of a wait.
 const ExitCodes = `Exit code 0: all agents have confirmed; 1: an error; 2: a live agent has not confirmed,
-a service has nowhere to go, a TTL remains, or the change has ended; 4: only failed agents,
-earlier releases or silent datacenters remain. See docs/guides/wait.md.`
+a service has nowhere to go, a TTL remains, or the change has ended or selects nothing;
+4: only failed agents, earlier releases or silent datacenters remain. See docs/guides/wait.md.`
 
 var (
 	errNegative = errors.New("-timeout is negative: give a duration such as 2m")
@@ -104,7 +104,7 @@ func (w *Waiter) Wait(client *api.Client, path, datacenter string) (Result, erro
 	w.showProgress("asking the agents")
 	last, err := w.ask(named, client, path, datacenter)
 	for !last.Final && !isRefusal(err) {
-		w.showProgress(progress(last))
+		w.showProgress(progress(last) + countdown(last))
 		if !sleep.For(ctx, pause) {
 			break
 		}
@@ -128,6 +128,13 @@ func progress(r *arrival.Report) string {
 		return "no agent could be asked"
 	}
 	return fmt.Sprintf("%d of %d agents have confirmed", r.Confirmed, r.Agents)
+}
+
+func countdown(r *arrival.Report) string {
+	if r.TTLSeconds == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; the TTL ends in %d s", r.TTLSeconds)
 }
 
 // showProgress replaces the last line at a terminal.
@@ -162,7 +169,7 @@ func (r Result) Show(c *command.Command, again string) {
 		return
 	}
 	c.Say("No wait covers agents that have left, open connections or programs' own caches: see %s.", arrival.Limits)
-	if r.TTLSeconds > 0 {
+	if r.TTLSeconds > 0 && (len(r.Gaps) == 0 || r.Gaps[0].State != arrival.Degraded) {
 		c.Say("A new wait counts the TTL from its own start, so give it a -timeout above the TTL.")
 	}
 	if r.State != arrival.Arrived {

@@ -138,12 +138,14 @@ enough if it is unique. It needs operator:write.`).WithClient(true)
 
 // find returns the only active drain whose ID begins with prefix.
 func find(c *command.Command, client *api.Client, prefix string) (d locatedDrain, err error) {
-	all, _, err := readAll(c, client)
+	all, failed, err := readAll(c, client)
 	if err != nil {
 		return d, err
 	}
 	all = slices.DeleteFunc(all, func(d locatedDrain) bool { return !strings.HasPrefix(d.ID, strings.ToLower(prefix)) })
 	switch {
+	case len(all) == 0 && failed > 0:
+		return d, errors.New("no active drain with this ID was found in the datacenters that answered; try again when the others answer")
 	case len(all) == 0:
 		return d, errors.New("no active drain with this ID was found; see \"consul drain list\"")
 	case len(all) > 1:

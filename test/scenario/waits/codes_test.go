@@ -128,3 +128,20 @@ func TestNarrowTokens(t *testing.T) {
 		operator{c, server.NewToken(t, "reader", `operator = "read"`).SecretID}.run(server.Key, "drain wait "+id, 1, "operator:write")
 	})
 }
+
+func TestMistypedDrainDoesNotArrive(t *testing.T) {
+	withApp(t, "1s1 1c1", nil, func(s *lab.Sites, o operator) {
+		for _, selection := range []string{"-node=w7", "-zone=nowhere", "-node-meta=rack=7", "-node=w1 -service=ap"} {
+			o.run("1s1", "drain -for=1h -wait "+selection, 2, "selects nothing")
+		}
+		o.run("1s1", "drain -for=1h -wait -node="+s.Nodes["1c1"].Name, 0)
+	})
+}
+
+func TestStrandedTagDoesNotTurnSilentDatacenterIntoFault(t *testing.T) {
+	withApp(t, "1s1 1c1 2s1", nil, func(s *lab.Sites, o operator) {
+		o.place("1s1", 1, "app", `,"Tags":["main"]`)
+		s.Down("2s1")
+		o.run("1s1", drainW1+" -wait -timeout=20s", 4, "2 of 2 agents", "main.app")
+	})
+}

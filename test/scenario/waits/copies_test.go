@@ -136,6 +136,40 @@ func TestAgentsFetchTheFailoverTarget(t *testing.T) {
 	})
 }
 
+// TestAgentsFetchWhatAnyLeadsTo has no failover to another datacenter. One of the two others lacks the services.
+func TestAgentsFetchWhatAnyLeadsTo(t *testing.T) {
+	for _, spare := range []string{"2s1", "3s1"} {
+		t.Run(spare, func(t *testing.T) {
+			withApp(t, "1s1 1c1 1c2 2s1 3s1", nil, func(s *lab.Sites, o operator) {
+				for _, service := range []string{"solo", "app"} {
+					o.place("1s1", 1, service, `,"Tags":["main"]`)
+					o.place(spare, 2, service, `,"Tags":["main"]`)
+				}
+				s.Resolver("solo", `"Failover": {"*": {"Service": "app"}}`)
+				const names = "solo.service.any main.app.service.any"
+				s.Eventually(lab.Freshness, "at first", s.Answers("1c1", names, "NOERROR 10.9.0.1"))
+				time.Sleep(10 * time.Second)
+				o.run("1s1", drainW1+" -wait", 0, "5 of 5 agents")
+				s.Down("1s1", "1c1", "1c2")
+				s.Up("1c1", "1c2")
+				s.Expect("restarted", "1c1 1c2", names+" solo.service.all main.app.service.all", staleRest)
+			})
+		})
+	}
+}
+
+func TestSpareThatAppearsDuringTheWaitIsFetched(t *testing.T) {
+	withApp(t, "1s1 1c1 2s1", nil, func(s *lab.Sites, o operator) {
+		o.place("1s1", 1, "app", `,"Tags":["main"],"Meta":{"dns-ttl":"10s"}`)
+		s.Eventually(lab.Freshness, "at first", s.Answers("1c1", "main.app.service.any", "NOERROR 10.9.0.1"))
+		time.AfterFunc(5*time.Second, func() { o.place("2s1", 2, "app", `,"Tags":["main"]`) })
+		o.run("1s1", drainW1+" -wait", 0, "3 of 3 agents")
+		s.Down("1s1", "1c1")
+		s.Up("1c1")
+		s.Expect("restarted", "1c1", "main.app.service.any", staleRest)
+	})
+}
+
 func TestLaterWaitAsksReturnedAgent(t *testing.T) {
 	withApp(t, "1s1 1c1", nil, func(s *lab.Sites, o operator) {
 		s.Must(s.Leave(s.Nodes["1c1"]))
