@@ -59,9 +59,9 @@ func (d *Daemon) asClient() resolve.Name {
 	}
 }
 
-// findSpares is a server.Deps.FindSpares. The views are created after the server.
-func (d *Daemon) findSpares(ctx context.Context, c *arrival.Change) []string {
-	return d.views.all.FindSpares(ctx, c, d.asClient())
+// findMoves is a server.Deps.FindMoves. The views are created after the server.
+func (d *Daemon) findMoves(ctx context.Context, c *arrival.Change) arrival.Moves {
+	return d.views.all.FindMoves(ctx, c, d.asClient())
 }
 
 // askClients is a server.Deps.AskClients. The router is created after the server.

@@ -69,7 +69,7 @@ func (d *Daemon) openServer(ctx, life context.Context) error {
 	d.srv = server.New(cfg, server.Deps{
 		Leases: leases, Followed: d.views.followed.Status, Peers: d.pools.Peers,
 		Links: d.federationLinks, Problems: d.federationProblems,
-		Members: d.pools.Members, Answer: d.answer, AskClients: d.askClients, FindSpares: d.findSpares,
+		Members: d.pools.Members, Answer: d.answer, AskClients: d.askClients, FindMoves: d.findMoves,
 		BackupBefore: d.backups.Before,
 		RoundTrips:   d.pools.RoundTrips, Heartbeat: heartbeats.Beat, LacksHealth: d.reconcileMember, Deregistered: d.askToSync,
 		NodeRenamed: d.pools.NotifyLeader,

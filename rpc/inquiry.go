@@ -31,7 +31,7 @@ type Question struct {
 // IsValid reports whether q is within the limits.
 func (q *Question) IsValid() bool {
 	return len(q.Arrival) <= arrival.MaxChanges &&
-		!slices.ContainsFunc(q.Arrival, func(c arrival.Change) bool { return len(c.Services) > arrival.MaxServices })
+		!slices.ContainsFunc(q.Arrival, func(c arrival.Change) bool { return max(len(c.Services), len(c.Moves.Names)) > arrival.MaxServices })
 }
 
 // Answer is what one agent says.

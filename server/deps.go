@@ -72,8 +72,8 @@ type Deps struct {
 	Answer func(context.Context, rpc.Question) rpc.Answer
 	// AskClients asks the client agents that have a push session with this server; see push.Server.Ask.
 	AskClients func(ctx context.Context, q rpc.Question, to rpc.Audience, got func(node string, a rpc.Answer)) error
-	// FindSpares returns the value for a drain's arrival.Change.Spares.
-	FindSpares func(context.Context, *arrival.Change) []string
+	// FindMoves returns the value for a drain's arrival.Change.Moves.
+	FindMoves func(context.Context, *arrival.Change) arrival.Moves
 	// RefusedAgents returns the client agents whose DNS token this server has refused.
 	RefusedAgents func() []string
 	// Twins returns the nodes whose name is claimed by two running agents.

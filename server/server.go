@@ -55,7 +55,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 	s := &Server{Backend: b, Entries: configops.New(b), deps: deps, streams: map[string]streamHandler{}}
 	inquiries := inquiryops.New(b, inquiryops.Deps{Members: deps.Members, Answer: deps.Answer, AskClients: deps.AskClients, Federated: s.federated})
 	s.Drains = drainops.New(b, drainops.Deps{
-		Inquiries: inquiries, DNSToken: deps.DNSToken, FindSpares: deps.FindSpares,
+		Inquiries: inquiries, DNSToken: deps.DNSToken, FindMoves: deps.FindMoves,
 		Position: func() view.Position { return s.deps.Feed.Position() },
 	})
 	s.Zones = zoneops.New(b, zoneops.Deps{

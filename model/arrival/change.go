@@ -38,8 +38,7 @@ type Change struct {
 	// it is empty and AllServices is set.
 	Services    []string `cbor:",omitempty"`
 	AllServices bool     `cbor:",omitempty"`
-	// Spares lists the datacenters to which the drain moves names below any.consul.
-	Spares []string `cbor:",omitempty"`
+	Moves       Moves    `cbor:",omitempty"`
 }
 
 // IsMaintenance reports whether c is a maintenance rather than a drain.

@@ -129,7 +129,7 @@ func (s *Ops) poll(ctx context.Context, v *authz.Filter, a *awaited) (*arrival.R
 		return r, err
 	}
 	nowhere, hasServers := s.nowhere(ctx, &a.change)
-	if !s.waits.noteNowhere(w, nowhere) || (r.State == arrival.Arrived && s.hasNewSpare(ctx, &w.begun)) {
+	if !s.waits.noteNowhere(w, nowhere) || (r.State == arrival.Arrived && !w.begun.Moves.Covers(s.findMoves(ctx, &w.begun))) {
 		s.waits.forget(a.key, w)
 		return nil, nil
 	}
@@ -170,20 +170,15 @@ func (s *Ops) beginWait(ctx context.Context, c arrival.Change) *wait {
 	if c.AllServices = len(leading) > arrival.MaxServices; !c.AllServices {
 		c.Services = slices.Sorted(maps.Keys(leading))
 	}
-	c.Spares = s.findSpares(ctx, &c)
+	c.Moves = s.findMoves(ctx, &c)
 	w.change, w.begun = c, c
 	return w
 }
 
-func (s *Ops) findSpares(ctx context.Context, c *arrival.Change) []string {
+func (s *Ops) findMoves(ctx context.Context, c *arrival.Change) arrival.Moves {
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
-	return s.deps.FindSpares(ctx, c)
-}
-
-// hasNewSpare reports whether a datacenter has taken over since the agents were told which ones to fetch.
-func (s *Ops) hasNewSpare(ctx context.Context, c *arrival.Change) bool {
-	return slices.ContainsFunc(s.findSpares(ctx, c), func(dc string) bool { return !slices.Contains(c.Spares, dc) })
+	return s.deps.FindMoves(ctx, c)
 }
 
 // selected yields the services that have a selected instance or mesh endpoint, with all their instances and endpoints.

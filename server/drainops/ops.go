@@ -12,10 +12,10 @@ import (
 )
 
 type Deps struct {
-	Inquiries  *inquiryops.Ops
-	DNSToken   func() string
-	FindSpares func(context.Context, *arrival.Change) []string
-	Position   func() view.Position // of this server's feed
+	Inquiries *inquiryops.Ops
+	DNSToken  func() string
+	FindMoves func(context.Context, *arrival.Change) arrival.Moves
+	Position  func() view.Position // of this server's feed
 }
 
 // Ops implements the RPC handlers and the leader task for drains.

@@ -3,7 +3,6 @@ package datacenters
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,18 +26,12 @@ const parallelLoads = 16
 
 var errNoRoom = fault.Newf(fault.Unavailable, "the agent's cache is full")
 
-// displaced is a name that a drain may send to another target.
-type displaced struct {
-	view.Subject
-	tag string
-}
-
 // LoadReplacements looks up the targets that take over from the instances of a drain, and reports whether the agent now has them. Call it
 // after Refresh. from describes this agent as a client.
 func (w *Views) LoadReplacements(ctx context.Context, c *arrival.Change, from resolve.Name) bool {
 	var lacking atomic.Bool
-	w.forEachDisplaced(ctx, c, from, func(n *resolve.Name) {
-		if ctx.Err() != nil || !isSettled(n, n.Route(ctx, ctx).Choose(ctx)) || !loadSpare(ctx, n, c.Spares) {
+	w.forEachDisplaced(ctx, c, from, func(_ arrival.Name, n *resolve.Name) {
+		if ctx.Err() != nil || !isSettled(n, n.Route(ctx, ctx).Choose(ctx)) || !loadSpare(ctx, n, c.Moves.Datacenters) {
 			lacking.Store(true)
 		}
 	})
@@ -55,25 +48,28 @@ func loadSpare(ctx context.Context, n *resolve.Name, spares []string) bool {
 	return isSettled(n, n.Everywhere(ctx, ctx, false).Choose(ctx))
 }
 
-// FindSpares returns the value for c.Spares. Only the leader searches, because that opens a session for every datacenter.
-func (w *Views) FindSpares(ctx context.Context, c *arrival.Change, from resolve.Name) []string {
+// FindMoves returns the value for c.Moves. Only the leader searches, because that opens a session for every datacenter.
+func (w *Views) FindMoves(ctx context.Context, c *arrival.Change, from resolve.Name) (moves arrival.Moves) {
 	var mu sync.Mutex
-	found := map[string]bool{}
-	w.forEachDisplaced(ctx, c, from, func(n *resolve.Name) {
+	w.forEachDisplaced(ctx, c, from, func(name arrival.Name, n *resolve.Name) {
 		choice := n.Everywhere(ctx, ctx, false).Choose(ctx)
+		if !choice.HasHealthy() || w.own(choice.Used[0].Datacenter) {
+			return
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		for _, t := range choice.Used {
-			if choice.HasHealthy() && !w.own(t.Datacenter) {
-				found[t.Datacenter] = true
-			}
+		if dc := choice.Used[0].Datacenter; !slices.Contains(moves.Datacenters, dc) {
+			moves.Datacenters = append(moves.Datacenters, dc)
+		}
+		if len(moves.Names) < arrival.MaxServices {
+			moves.Names = append(moves.Names, name)
 		}
 	})
-	return slices.Sorted(maps.Keys(found))
+	return moves
 }
 
 // forEachDisplaced calls visit concurrently for the names that c may send to another target.
-func (w *Views) forEachDisplaced(ctx context.Context, c *arrival.Change, from resolve.Name, visit func(*resolve.Name)) {
+func (w *Views) forEachDisplaced(ctx context.Context, c *arrival.Change, from resolve.Name, visit func(arrival.Name, *resolve.Name)) {
 	if c.IsMaintenance() { // such an instance is never given out
 		return
 	}
@@ -81,87 +77,23 @@ func (w *Views) forEachDisplaced(ctx context.Context, c *arrival.Change, from re
 	visits.SetLimit(parallelLoads)
 	for name := range w.displacedBy(ctx, c, from.OnlyPassing) {
 		visits.Go(func() error {
-			visit(w.lookupOf(name, from))
+			visit(name, w.lookupOf(name, from))
 			return nil
 		})
 	}
 	_ = visits.Wait() // no visit returns an error
 }
 
-// displacedBy returns the names of which this agent has a copy that may be left with drained instances alone, and the names that lead
-// to them.
-func (w *Views) displacedBy(ctx context.Context, c *arrival.Change, onlyPassing bool) map[displaced]bool {
-	names := map[displaced]bool{}
-	for subject, service := range w.held(ctx, c) {
-		for _, tag := range exhaustedTags(c, service, onlyPassing) {
-			names[displaced{subject, tag}] = true
-			if tag != "" {
-				continue
-			}
-			for _, leading := range c.Services {
-				names[displaced{Subject: view.Subject{Kind: subject.Kind, Name: leading}}] = true
-			}
-		}
-	}
-	return names
-}
-
-// held is view.Mirror.Held for any datacenter.
-func (w *Views) held(ctx context.Context, c *arrival.Change) map[view.Subject]*view.Service {
-	if m := w.mirrorOf(c.Datacenter); m != nil {
-		return m.Held(c)
-	}
-	if !w.own(c.Datacenter) {
-		return nil
-	}
-	held, names := map[view.Subject]*view.Service{}, c.Services
-	if c.AllServices {
-		all, _ := w.ServiceNames() // a server that cannot list its names gives out none of them
-		names = all.Services
-	}
-	for _, name := range names {
-		held[view.ServiceSubject(name)], _, _ = w.Service(ctx, "", name)
-		held[view.EndpointsSubject(name)], _, _ = w.Endpoints(ctx, "", name)
-	}
-	return held
-}
-
-// exhaustedTags returns the tags of a service for which c leaves no healthy instance. "" stands for the service itself, or for one of
-// its subsets. s may be nil.
-func exhaustedTags(c *arrival.Change, s *view.Service, onlyPassing bool) []string {
-	if s == nil || s.Rules == nil { // the drain would be among the rules
-		return nil
-	}
-	drained, kept := map[string]bool{}, map[string]bool{}
-	for _, i := range s.Instances {
-		tags := kept
-		switch {
-		case steer.HealthOf(i, onlyPassing) != steer.Healthy:
-			continue
-		case c.Selects(i):
-			tags = drained
-		case slices.ContainsFunc(s.Rules.Drains, func(d *catalog.Drain) bool { return d.Covers(i) }):
-			continue
-		}
-		tags[""] = true
-		for _, tag := range i.Service.Tags {
-			tags[catalog.Fold(tag)] = catalog.ValidDNSName(tag) || tag == ""
-		}
-	}
-	kept[""] = kept[""] && len(s.Rules.Subsets) == 0
-	maps.DeleteFunc(drained, func(tag string, isName bool) bool { return !isName || kept[tag] })
-	return slices.Collect(maps.Keys(drained))
-}
-
 // lookupOf completes n for one name.
-func (w *Views) lookupOf(name displaced, n resolve.Name) *resolve.Name {
-	n.Service, n.Now, n.Source, n.Tagged = name.Name, time.Now(), w.sourceWithoutEviction(name.Kind), name.tag != ""
-	n.OneHop = name.Kind == view.KindService
-	if n.Tagged {
+func (w *Views) lookupOf(name arrival.Name, n resolve.Name) *resolve.Name {
+	kind := view.KindService
+	if name.Mesh {
+		kind = view.KindEndpoints
+	}
+	n.Service, n.Now, n.Source, n.Tagged, n.OneHop = name.Service, time.Now(), w.sourceWithoutEviction(kind), name.Tag != "", !name.Mesh
+	if name.Narrowing != (arrival.Narrowing{}) {
 		n.Narrow = func(_ string, all []*catalog.Instance) []*catalog.Instance {
-			return slices.DeleteFunc(slices.Clone(all), func(i *catalog.Instance) bool {
-				return !slices.ContainsFunc(i.Service.Tags, func(tag string) bool { return catalog.EqualFold(tag, name.tag) })
-			})
+			return slices.DeleteFunc(slices.Clone(all), name.Excludes)
 		}
 	}
 	return &n
@@ -171,7 +103,7 @@ func (w *Views) lookupOf(name displaced, n resolve.Name) *resolve.Name {
 func isSettled(n *resolve.Name, choice steer.Choice) bool {
 	doubtful := func(t steer.Target) bool {
 		if t.Lost {
-			return !n.Tagged // the leader only notes a tag without a target, so a lost datacenter must not hold it back here
+			return n.Narrow == nil // a tag or a port may stay without a target, so a lost datacenter must not hold it back here
 		}
 		hidden := errors.Is(t.Err, fault.Denied) && len(choice.Used) == 0 // the DNS token may not read the name at all
 		return t.State != steer.Current && !hidden

@@ -5,6 +5,7 @@ import (
 
 	"consul.internal/cmd/consul/await"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/shell"
 	"consul.internal/model/arrival"
 	"github.com/hashicorp/consul/api"
 )
@@ -44,7 +45,7 @@ func wait(c *command.Command, waiter *await.Waiter, client *api.Client, dc strin
 		return err
 	}
 	if !asJSON {
-		r.Show(c, "The drain stays. To wait again: consul drain wait "+out.Drain.ID)
+		r.Show(c, "The drain stays. To wait again: consul drain wait "+shell.Args(out.Drain.ID))
 	}
 	return r.Exit()
 }

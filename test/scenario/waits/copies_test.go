@@ -158,6 +158,42 @@ func TestAgentsFetchWhatAnyLeadsTo(t *testing.T) {
 	}
 }
 
+func TestAgentsFetchWhatPortsAndRedirectedTagsLeadTo(t *testing.T) {
+	for name, fields := range map[string]string{
+		"app.service.m.port.any": `,"Ports":[{"Name":"m","Port":81,"Default":true}]`,
+		"main.old.service.any":   `,"Tags":["main"]`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withApp(t, "1s1 1c1 2s1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *lab.Sites, o operator) {
+				o.place("1s1", 1, "app", fields)
+				o.place("2s1", 2, "app", fields)
+				s.Resolver("old", `"Redirect": {"Service": "app"}`)
+				s.Eventually(lab.Freshness, "at first", s.Answers("1c1", name, "NOERROR 10.9.0.1"))
+				time.Sleep(10 * time.Second)
+				o.run("1s1", drainW1+" -wait", 0, "3 of 3 agents")
+				s.Expect("connected", "1s1", name, rest)
+				s.Down("1s1", "1c1")
+				s.Up("1c1")
+				s.Expect("restarted", "1c1", name, staleRest)
+			})
+		})
+	}
+}
+
+func TestFirstLookupAfterTheWaitHasTheReplacement(t *testing.T) {
+	withApp(t, "1s1 2s1 3s1 3c1", nil, func(s *lab.Sites, o operator) {
+		o.place("1s1", 1, "app", `,"Tags":["main"]`)
+		o.place("2s1", 2, "app", `,"Tags":["main"]`)
+		o.run("1s1", drainW1+" -wait", 0, "4 of 4 agents")
+		time.Sleep(11 * time.Minute)
+		s.Expect("the first lookup", "3c1", "app.service.dc1", rest)
+		time.Sleep(10 * time.Second)
+		s.Down("3s1", "3c1")
+		s.Up("3c1")
+		s.Expect("restarted", "3c1", "main.app.service.any", staleRest)
+	})
+}
+
 func TestSpareThatAppearsDuringTheWaitIsFetched(t *testing.T) {
 	withApp(t, "1s1 1c1 2s1", nil, func(s *lab.Sites, o operator) {
 		o.place("1s1", 1, "app", `,"Tags":["main"],"Meta":{"dns-ttl":"10s"}`)

@@ -1,0 +1,85 @@
+package datacenters
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"consul.internal/model/arrival"
+	"consul.internal/model/catalog"
+	"consul.internal/steer"
+	"consul.internal/view"
+)
+
+// displacedBy returns the names that may be left with drained instances alone, and the names that lead to them. Those of c.Moves count
+// even if this agent has no copy yet, because a later lookup could fetch the drained instances without their replacement.
+func (w *Views) displacedBy(ctx context.Context, c *arrival.Change, onlyPassing bool) map[arrival.Name]bool {
+	names, held := map[arrival.Name]bool{}, w.held(ctx, c)
+	for _, name := range c.Moves.Names {
+		names[name] = true
+	}
+	for subject, service := range held {
+		for _, narrowing := range exhausted(c, service, onlyPassing) {
+			name := arrival.Name{Service: subject.Name, Mesh: subject.Kind == view.KindEndpoints, Narrowing: narrowing}
+			names[name] = true
+			for _, name.Service = range c.Services {
+				if narrowing == (arrival.Narrowing{}) || mayPassOn(c, held[view.Subject{Kind: subject.Kind, Name: name.Service}]) {
+					names[name] = true
+				}
+			}
+		}
+	}
+	return names
+}
+
+// mayPassOn reports whether one of c.Services may lead to the tags and ports of another one. s may be nil.
+func mayPassOn(c *arrival.Change, s *view.Service) bool {
+	return s == nil || !slices.ContainsFunc(s.Instances, c.Selects) || (s.Rules != nil && s.Rules.Redirect != nil)
+}
+
+// held is view.Mirror.Held for any datacenter.
+func (w *Views) held(ctx context.Context, c *arrival.Change) map[view.Subject]*view.Service {
+	if m := w.mirrorOf(c.Datacenter); m != nil {
+		return m.Held(c)
+	}
+	if !w.own(c.Datacenter) {
+		return nil
+	}
+	held, names := map[view.Subject]*view.Service{}, c.Services
+	if c.AllServices {
+		all, _ := w.ServiceNames() // a server that cannot list its names gives out none of them
+		names = all.Services
+	}
+	for _, name := range names {
+		held[view.ServiceSubject(name)], _, _ = w.Service(ctx, "", name)
+		held[view.EndpointsSubject(name)], _, _ = w.Endpoints(ctx, "", name)
+	}
+	return held
+}
+
+// exhausted returns the parts of a service in which c leaves no healthy instance. The whole service also stands for its subsets. s may
+// be nil.
+func exhausted(c *arrival.Change, s *view.Service, onlyPassing bool) []arrival.Narrowing {
+	if s == nil || s.Rules == nil { // the drain would be among the rules
+		return nil
+	}
+	drained, kept := map[arrival.Narrowing]bool{}, map[arrival.Narrowing]bool{}
+	for _, i := range s.Instances {
+		parts := kept
+		switch {
+		case steer.HealthOf(i, onlyPassing) != steer.Healthy:
+			continue
+		case c.Selects(i):
+			parts = drained
+		case slices.ContainsFunc(s.Rules.Drains, func(d *catalog.Drain) bool { return d.Covers(i) }):
+			continue
+		}
+		for _, n := range arrival.NarrowingsOf(i) {
+			parts[n] = true
+		}
+	}
+	if len(s.Rules.Subsets) > 0 {
+		delete(kept, arrival.Narrowing{})
+	}
+	return slices.DeleteFunc(slices.Collect(maps.Keys(drained)), func(n arrival.Narrowing) bool { return kept[n] })
+}
