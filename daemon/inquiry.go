@@ -39,7 +39,7 @@ func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answ
 	case a.Cause != "":
 	case !v.all.Refresh(ctx, c):
 		a.Cause = arrival.Behind
-	case !v.all.LoadReplacements(ctx, c, d.asClient()):
+	case !d.learnDatacenters(ctx, c.Moves.Datacenters), !v.all.LoadReplacements(ctx, c, d.asClient()):
 		a.Cause = arrival.NoTarget
 	case !v.queries.Refresh(ctx, c):
 		a.Cause = arrival.QueryBehind
@@ -49,6 +49,16 @@ func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answ
 		a.Cause = arrival.Unsaved
 	}
 	return a
+}
+
+// learnDatacenters asks the servers about those datacenters that this agent does not know yet, and reports whether they have answered.
+func (d *Daemon) learnDatacenters(ctx context.Context, datacenters []string) bool {
+	for _, dc := range datacenters {
+		if _, err := d.pools.Decide(ctx, dc); err != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // asClient describes this agent as the origin of a lookup.

@@ -194,6 +194,30 @@ func TestFirstLookupAfterTheWaitHasTheReplacement(t *testing.T) {
 	})
 }
 
+// TestReplacementInNewDatacenter has a client agent whose list of datacenters is older than the last enrolment.
+func TestReplacementInNewDatacenter(t *testing.T) {
+	t.Parallel()
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		o := operator{f.Cluster, f.Root}
+		f.Enrol("pc", trust.Client, "fra")
+		f.Enrol("lon1", trust.NewDatacenter, "lon")
+		services := []string{"a", "b", "c", "d"}
+		for _, service := range services {
+			o.place("fra1", 1, service, `,"Tags":["main"]`)
+			o.place("fra1", 3, service, "")
+			o.place("lon1", 2, service, `,"Tags":["main"]`)
+		}
+		o.run("fra1", drainW1+" -wait", 0, "3 of 3 agents")
+		f.Down("fra1", "pc")
+		f.Up("pc")
+		for _, service := range services {
+			if got := f.Nodes["pc"].Ask("main." + service + ".service.any"); got != staleRest {
+				t.Errorf("%s: got %s, want %s", service, got, staleRest)
+			}
+		}
+	})
+}
+
 func TestSpareThatAppearsDuringTheWaitIsFetched(t *testing.T) {
 	withApp(t, "1s1 1c1 2s1", nil, func(s *lab.Sites, o operator) {
 		o.place("1s1", 1, "app", `,"Tags":["main"],"Meta":{"dns-ttl":"10s"}`)
