@@ -1,7 +1,7 @@
 // Package inquiryops asks all agents a question.
 //
 // A leader asks the leader of each datacenter, which asks its servers, and each server asks its client agents. The answers are combined
-// on the way back. No server answers for another agent, and nothing is stored. What is asked is the business of rpc.Question.
+// on the way back. No server answers for another agent, and nothing is stored. rpc.Question defines what can be asked.
 package inquiryops
 
 import (

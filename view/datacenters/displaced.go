@@ -57,8 +57,8 @@ func (w *Views) held(ctx context.Context, c *arrival.Change) map[view.Subject]*v
 	return held
 }
 
-// exhausted returns the parts of a service in which c leaves no healthy instance. The whole service also stands for its subsets. s may
-// be nil.
+// exhausted returns the parts of a service in which c leaves no healthy instance. It returns the whole service if that has subsets,
+// because one of them may be empty. s may be nil.
 func exhausted(c *arrival.Change, s *view.Service, onlyPassing bool) []arrival.Narrowing {
 	if s == nil || s.Rules == nil { // the drain would be among the rules
 		return nil
