@@ -30,9 +30,10 @@ type transfers struct {
 
 // transfer is a request to raft for a transfer of leadership.
 type transfer struct {
-	began time.Time
-	term  uint64
-	to    raft.ServerID
+	began    time.Time
+	term     uint64
+	to       raft.ServerID
+	accepted atomic.Bool // the successor has begun its candidacy
 }
 
 // mayWaitFor reports whether raft may still be waiting for a follower, because it is the target of a recent transfer in this term.
@@ -71,17 +72,36 @@ func (m Members) TransferLeadership(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	t.last.Store(&transfer{began: time.Now(), term: term, to: to.ID})
+	this := &transfer{began: time.Now(), term: term, to: to.ID}
+	t.last.Store(this)
 	err = m.s.await(ctx, n, n.LeadershipTransferToServer(to.ID, to.Address))
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):
 		return m.s.notLeader()
-	case err != nil:
+	case err != nil && !(this.accepted.Load() && this.awaitNextTerm(ctx, n)):
 		t.suspect()
 		return fault.Newf(fault.Unknown,
 			"the transfer of leadership to server %s failed; \"consul operator raft list-peers\" shows the leader: %w", to.ID, err)
 	}
 	return m.awaitTransfer(ctx, n, term)
+}
+
+// AwaitSuccessor implements transport.Elections. The successor may sync its disk six times before it asks for votes. raft alone resumes
+// writes after one election timeout, and a single new entry makes a successor with a slow disk lose the election.
+func (l *lease) AwaitSuccessor() {
+	if n, t := l.s.node.Load(), l.s.transfers.last.Load(); n != nil && t != nil {
+		t.accepted.Store(true)
+		t.awaitNextTerm(l.s.ctx, n)
+	}
+}
+
+// awaitNextTerm reports whether the transfer's term ends within raft's own limit of two election timeouts.
+func (t *transfer) awaitNextTerm(ctx context.Context, n *node) bool {
+	ctx, cancel := context.WithDeadline(ctx, t.began.Add(2*n.deps.rc.ElectionTimeout))
+	defer cancel()
+	for n.CurrentTerm() == t.term && sleep.For(ctx, transferInterval) {
+	}
+	return n.CurrentTerm() > t.term
 }
 
 // successors returns the voters that may take over leadership: the server with the given ID, or all other voters if id is "".

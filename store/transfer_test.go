@@ -20,6 +20,7 @@ type handoverFaults struct {
 	noEntries  atomic.Bool   // only heartbeats arrive
 	noHandover atomic.Bool   // TimeoutNow fails
 	hangs      atomic.Bool   // TimeoutNow returns only when release is closed
+	slowVotes  atomic.Bool   // a successor takes 1.2 s to save its term and vote
 	handovers  atomic.Int32  // number of calls of TimeoutNow
 	lagging    atomic.Value  // ID of the server that noEntries affects
 	release    chan struct{} // closed at the end of the test
@@ -51,6 +52,10 @@ func (w handoverTransport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress,
 	}
 	if w.noHandover.Load() {
 		return errLost
+	}
+	if w.slowVotes.Load() {
+		time.AfterFunc(1200*time.Millisecond, func() { _ = w.InmemTransport.TimeoutNow(id, addr, in, new(raft.TimeoutNowResponse)) })
+		return nil
 	}
 	return w.InmemTransport.TimeoutNow(id, addr, in, out)
 }
@@ -100,6 +105,21 @@ func TestTransferIsRefused(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestTransferToSlowDisk delays the candidacy. A real successor could store no entry meanwhile, so the leader must append none.
+func TestTransferToSlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, faults, leader, followers := handoverLab(t, "")
+		faults.slowVotes.Store(true)
+		var refused atomic.Bool
+		time.AfterFunc(1100*time.Millisecond, func() { refused.Store(leader.isTransferring(leader.node.Load())) })
+		err := leader.Members().TransferLeadership(t.Context(), followers[0])
+		if err != nil || leader.LeaderID() != followers[0] || !refused.Load() {
+			t.Errorf("the transfer returned %v, chose %q, and refused a write: %t; want no error, %s and true",
+				err, leader.LeaderID(), refused.Load(), followers[0])
+		}
+	})
 }
 
 // TestFailedTransferIsNotRepeated checks the kind of the error, by which routers decide whether to call again.

@@ -133,6 +133,8 @@ type Elections interface {
 	CheckCandidacy() error
 	// Revoke is called before this server asks another one to take over leadership.
 	Revoke()
+	// AwaitSuccessor is called when the other server has accepted. raft refuses writes until it returns.
+	AwaitSuccessor()
 }
 
 // Guard wraps raft's transport. It substitutes each server's current address, rejects all messages
@@ -403,7 +405,11 @@ func (d *Guard) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress,
 
 func (d *Guard) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, in *raft.TimeoutNowRequest, out *raft.TimeoutNowResponse) error {
 	d.cfg.Elections.Revoke()
-	return d.Transport.TimeoutNow(id, d.currentAddress(id, addr), in, out)
+	err := d.Transport.TimeoutNow(id, d.currentAddress(id, addr), in, out)
+	if err == nil {
+		d.cfg.Elections.AwaitSuccessor()
+	}
+	return err
 }
 
 // CloseStreams closes idle connections, if the transport has any.
