@@ -249,6 +249,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 		return err
 	}
 	d.onClose("agent", d.local.Close)
+	d.openConfirmedDrains(life)
 	d.present.Store(true)
 	d.openKeeper(life)
 	if err := d.openContainers(life); err != nil {

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"path/filepath"
 	"sync"
 
 	"consul.internal/dnsserver/authdns"
@@ -10,6 +11,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view/resolve"
+	"consul.internal/view/saved"
 )
 
 // answer is this agent's push.Answerer.
@@ -32,6 +34,7 @@ func (d *Daemon) answer(ctx context.Context, q rpc.Question) rpc.Answer {
 func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answer) {
 	v, own := &d.views, d.settings.Node.Datacenter
 	a.TTL = authdns.LongestServiceTTL(d.latest.Load().DNS.ServiceTTL, c)
+	v.drains.Put(*c)
 	if d.store != nil {
 		a = d.srv.Drains.ConfirmStored(ctx, c, a)
 	}
@@ -45,10 +48,21 @@ func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answ
 		a.Cause = arrival.QueryBehind
 	case d.proxy != nil && !d.proxy.Refresh(ctx, c), d.feed != nil && !d.feed.Refresh(ctx, own, c):
 		a.Cause = arrival.ProxyBehind
-	case !v.saved.Sync(ctx), !v.copies.Sync(ctx), !v.queries.Sync(ctx):
+	case !v.saved.Sync(ctx), !v.copies.Sync(ctx), !v.queries.Sync(ctx), !v.drains.Sync(ctx):
 		a.Cause = arrival.Unsaved
 	}
 	return a
+}
+
+// openConfirmedDrains resumes the care for the drains that this agent has confirmed.
+func (d *Daemon) openConfirmedDrains(life context.Context) {
+	v, path := &d.views, ""
+	if v.saved != nil {
+		path = filepath.Join(d.viewsDir(), "drains")
+	}
+	v.drains = saved.ReadDrains(path, d.log.Named("views"))
+	d.wg.Go(func() { v.drains.Run(life) })
+	d.wg.Go(func() { v.all.KeepReplacements(life, v.drains.Active, d.asClient) })
 }
 
 // learnDatacenters asks the servers about those datacenters that this agent does not know yet, and reports whether they have answered.

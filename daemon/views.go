@@ -31,6 +31,7 @@ type views struct {
 	followed followed.Set       // followed Consul datacenters; on servers only
 	saved    *saved.Store       // keeps names across restarts; optional
 	copies   *saved.Store       // persists full copies (all names of a datacenter) across restarts; optional
+	drains   *saved.Drains      // the drains that this agent has confirmed
 	replayed atomic.Bool        // a server has read its raft log
 	tokenMu  backend.Lock       // held while the DNS token changes, which may wait for the primary datacenter
 	owner    string             // of the DNS token of the current subscriptions; guarded by tokenMu

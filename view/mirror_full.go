@@ -69,18 +69,19 @@ type fullCopy struct {
 	sums  [fullBuckets]uint64
 	// proof holds the position and time at which the copy was last complete, or is nil. proof.session is set while the state is
 	// FullCurrent.
-	proof    *value
-	complete uint64 // value of versions when proof was set
-	versions uint64 // sum of the versions of all names
-	derived  *derivedNames
-	seen     map[Subject]Position // newest position that lookups saw, by name; the copy must not return older data
-	dotted   int                  // number of nodes with a dot in their name
-	bytes    int
-	expected int         // size in bytes that the server announced; 0 once the copy is current
-	reserved int         // bytes reserved in the FullBudget
-	former   atomic.Bool // the copy comes from a replaced cluster, and is kept until the new cluster has restored the data
-	relayed  map[*relaySubscription]struct{}
-	dropped  bool // the copy was deleted after a refusal, and has not been current since
+	proof     *value
+	complete  uint64 // value of versions when proof was set
+	versions  uint64 // sum of the versions of all names
+	derived   *derivedNames
+	seen      map[Subject]Position // newest position that lookups saw, by name; the copy must not return older data
+	dotted    int                  // number of nodes with a dot in their name
+	bytes     int
+	expected  int         // size in bytes that the server announced; 0 once the copy is current
+	reserved  int         // bytes reserved in the FullBudget
+	former    atomic.Bool // the copy comes from a replaced cluster, and is kept until the new cluster has restored the data
+	relayed   map[*relaySubscription]struct{}
+	listeners listeners
+	dropped   bool // the copy was deleted after a refusal, and has not been current since
 
 	seq      uint64 // Ask.Seq of the subscription in this session, or 0
 	asks     []Ask  // not sent yet
@@ -414,6 +415,7 @@ func (f *fullCopy) handle(session *serverSession, e Event, asOf time.Time) error
 func (f *fullCopy) change(s Subject, now *value, scrub bool) {
 	f.relayChange(s, f.content(s), now.content)
 	f.set(s, now)
+	f.listeners.notify(s.Kind, s.Name)
 	if now.absent() {
 		f.budget.saved.Drop(f.datacenter, s, scrub)
 	} else {

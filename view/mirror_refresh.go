@@ -28,7 +28,7 @@ func (m *Mirror) Refresh(ctx context.Context, c *arrival.Change) bool {
 	})
 }
 
-// Held returns the mirror's copies of the services and endpoints that c names. It subscribes to nothing.
+// Held returns the mirror's newest copies of the services and endpoints that c names. It subscribes to nothing.
 func (m *Mirror) Held(c *arrival.Change) map[Subject]*Service {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -43,13 +43,22 @@ func (m *Mirror) Held(c *arrival.Change) map[Subject]*Service {
 	for _, s := range subjects {
 		service := m.full.content(s).service
 		if e := m.entries.bySubject[s]; e != nil && e.value.Load() != nil {
-			service = e.value.Load().service
+			if own := e.value.Load().service; service == nil || (own != nil && own.Index >= service.Index) {
+				service = own
+			}
 		}
 		if service != nil {
 			held[s] = service
 		}
 	}
 	return held
+}
+
+// OnFullChange is like OnChange for the names of the full copy.
+func (m *Mirror) OnFullChange(changed func(Subject)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.full.listeners = m.full.listeners.with(changed)
 }
 
 // HasEntry reports whether a lookup of s needs no further room in the Budget.

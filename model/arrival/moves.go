@@ -32,11 +32,13 @@ type Name struct {
 type Narrowing struct {
 	Tag      string `cbor:",omitempty"`
 	PortName string `cbor:",omitempty"`
+	Port     int    `cbor:",omitempty"` // as in the name of an SVCB record
 }
 
 // Excludes reports whether an instance lacks the tag or the port.
 func (n Narrowing) Excludes(i *catalog.Instance) bool {
-	return (n.Tag != "" && !i.HasTag(n.Tag)) || (n.PortName != "" && i.Service.Ports.Named(n.PortName).Port == 0)
+	lacksPort := (n.PortName != "" && i.Service.Ports.Named(n.PortName).Port == 0) || (n.Port != 0 && i.Service.Port != n.Port)
+	return lacksPort || (n.Tag != "" && !i.HasTag(n.Tag))
 }
 
 // NarrowingsOf returns those with which a DNS name can select an instance.
@@ -45,9 +47,9 @@ func NarrowingsOf(i *catalog.Instance) (all []Narrowing) {
 		if tag != "" && !catalog.ValidDNSName(tag) {
 			continue
 		}
-		all = append(all, Narrowing{Tag: catalog.Fold(tag)})
+		all = append(all, Narrowing{Tag: catalog.Fold(tag)}, Narrowing{Tag: catalog.Fold(tag), Port: i.Service.Port})
 		for _, port := range i.Service.Ports {
-			all = append(all, Narrowing{catalog.Fold(tag), catalog.Fold(port.Name)})
+			all = append(all, Narrowing{Tag: catalog.Fold(tag), PortName: catalog.Fold(port.Name)})
 		}
 	}
 	return all

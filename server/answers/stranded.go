@@ -5,15 +5,17 @@ import (
 	"maps"
 	"slices"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 	"consul.internal/steer"
 	"consul.internal/store/state"
 	"consul.internal/view"
+	"consul.internal/view/resolve"
 )
 
-// Stranded finds the tags, subsets, records and prepared queries whose instances are all drained once the drain d has started.
+// Stranded finds the tags, ports, subsets, redirects, records and prepared queries whose instances are all drained once the drain d has started.
 // services lists the services that d affects. Stranded returns the number of these names, and the first few that the token may
 // read.
 func (r *Resolver) Stranded(ctx context.Context, d *catalog.Drain, services []string) (count int, listed []string, err error) {
@@ -30,14 +32,16 @@ func (r *Resolver) StrandedBy(ctx context.Context, d *catalog.Drain, services []
 	r.collect(set, Scope{Services: services})
 	for _, service := range services { // the preview has a row for each of these
 		delete(set, catalog.Fold(service)+".service."+r.domain)
+		r.collectPorts(set, catalog.Fold(service))
 	}
 	names := set.sorted()
 	stranded := make([]bool, len(names))
-	err = each(ctx, len(names), func(ctx context.Context, i int) {
-		stranded[i] = slices.ContainsFunc(r.resolve(ctx, names[i], maxChain).choice.Used, func(t steer.Target) bool {
+	givesOut := func(c steer.Choice) bool {
+		return slices.ContainsFunc(c.Used, func(t steer.Target) bool {
 			return r.local(t.Datacenter) && d.Affects(t.Service) && slices.ContainsFunc(t.Instances, d.Covers)
 		})
-	})
+	}
+	err = each(ctx, len(names), func(ctx context.Context, i int) { stranded[i] = givesOut(r.resolve(ctx, names[i], maxChain).choice) })
 	add := func(name string, quoted bool) {
 		count++
 		if quoted && len(listed) < maxListed {
@@ -54,7 +58,41 @@ func (r *Resolver) StrandedBy(ctx context.Context, d *catalog.Drain, services []
 			add("subset "+subset+" of "+service, r.v.QuotesService(service))
 		}
 	}
+	for _, service := range slices.Sorted(maps.Keys(r.Dependents(services))) {
+		if givesOut(r.chooseRedirectedHere(ctx, service)) {
+			add(service+" as asked from other datacenters", r.v.QuotesService(service))
+		}
+	}
 	return count, listed, err
+}
+
+// collectPorts adds the names of a service's named ports.
+func (r *Resolver) collectPorts(to nameSet, service string) {
+	_, instances := r.state.CatalogService(nil, service, false)
+	for _, i := range instances {
+		for _, port := range i.Service.Ports {
+			n := authdns.Name{Kind: authdns.Service, Label: service, PortName: catalog.Fold(port.Name)}
+			n.Owner = service + ".service." + n.PortName + ".port." + r.domain
+			to[n.Owner] = n
+		}
+	}
+}
+
+// chooseRedirectedHere resolves a service for a client in another datacenter, if its resolver redirects to this one. DNS follows no
+// resolver's failover after such a redirect, so the name can have fewer targets there than here.
+func (r *Resolver) chooseRedirectedHere(ctx context.Context, service string) steer.Choice {
+	const elsewhere = "another datacenter" // not a valid name
+	if rules := r.state.Rules(service); rules == nil || rules.Redirect == nil || !catalog.EqualFold(rules.Redirect.Datacenter, r.datacenter) {
+		return steer.Choice{}
+	}
+	n := resolve.Name{Service: service, Client: steer.Client{Datacenter: elsewhere}, Now: r.now, Datacenters: r.b.Roster, OneHop: true}
+	n.Source = func(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
+		if dc == elsewhere {
+			dc = "" // config entries are the same everywhere
+		}
+		return r.service(ctx, dc, name, false)
+	}
+	return n.Route(ctx, ctx).Choose(ctx)
 }
 
 // drainedSubsets returns the subsets of a service that lose their last healthy instance to d.

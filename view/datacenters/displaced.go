@@ -11,10 +11,13 @@ import (
 	"consul.internal/view"
 )
 
+// copies holds services and mesh endpoints of one datacenter. A value may be nil.
+type copies map[view.Subject]*view.Service
+
 // displacedBy returns the names that may be left with drained instances alone, and the names that lead to them. Those of c.Moves count
 // even if this agent has no copy yet, because a later lookup could fetch the drained instances without their replacement.
-func (w *Views) displacedBy(ctx context.Context, c *arrival.Change, onlyPassing bool) map[arrival.Name]bool {
-	names, held := map[arrival.Name]bool{}, w.held(ctx, c)
+func displacedBy(c *arrival.Change, held copies, onlyPassing bool) map[arrival.Name]bool {
+	names := map[arrival.Name]bool{}
 	for _, name := range c.Moves.Names {
 		names[name] = true
 	}
@@ -38,14 +41,14 @@ func mayPassOn(c *arrival.Change, s *view.Service) bool {
 }
 
 // held is view.Mirror.Held for any datacenter.
-func (w *Views) held(ctx context.Context, c *arrival.Change) map[view.Subject]*view.Service {
+func (w *Views) held(ctx context.Context, c *arrival.Change) copies {
 	if m := w.mirrorOf(c.Datacenter); m != nil {
 		return m.Held(c)
 	}
 	if !w.own(c.Datacenter) {
 		return nil
 	}
-	held, names := map[view.Subject]*view.Service{}, c.Services
+	held, names := copies{}, c.Services
 	if c.AllServices {
 		all, _ := w.ServiceNames() // a server that cannot list its names gives out none of them
 		names = all.Services

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 	"consul.internal/model/roster"
@@ -29,9 +30,18 @@ var errNoRoom = fault.Newf(fault.Unavailable, "the agent's cache is full")
 // LoadReplacements looks up the targets that take over from the instances of a drain, and reports whether the agent now has them. Call it
 // after Refresh. from describes this agent as a client.
 func (w *Views) LoadReplacements(ctx context.Context, c *arrival.Change, from resolve.Name) bool {
+	notify.Signal(w.copied) // KeepReplacements notes the versions now, while their subscriptions last
+	return w.loadReplacements(ctx, c, w.held(ctx, c), from)
+}
+
+func (w *Views) loadReplacements(ctx context.Context, c *arrival.Change, held copies, from resolve.Name) bool {
 	var lacking atomic.Bool
-	w.forEachDisplaced(ctx, c, from, func(_ arrival.Name, n *resolve.Name) {
-		if ctx.Err() != nil || !isSettled(n, n.Route(ctx, ctx).Choose(ctx)) || !loadSpare(ctx, n, c.Moves.Datacenters) {
+	w.forEachDisplaced(c, held, from, func(name arrival.Name, n *resolve.Name) {
+		spares := c.Moves.Datacenters
+		if !c.Names(name.Service) { // the service has come after the leader's search
+			spares = n.Datacenters(ctx).All()
+		}
+		if ctx.Err() != nil || !isSettled(n, n.Route(ctx, ctx).Choose(ctx)) || !loadSpare(ctx, n, spares) {
 			lacking.Store(true)
 		}
 	})
@@ -51,7 +61,7 @@ func loadSpare(ctx context.Context, n *resolve.Name, spares []string) bool {
 // FindMoves returns the value for c.Moves. Only the leader searches, because that opens a session for every datacenter.
 func (w *Views) FindMoves(ctx context.Context, c *arrival.Change, from resolve.Name) (moves arrival.Moves) {
 	var mu sync.Mutex
-	w.forEachDisplaced(ctx, c, from, func(name arrival.Name, n *resolve.Name) {
+	w.forEachDisplaced(c, w.held(ctx, c), from, func(name arrival.Name, n *resolve.Name) {
 		choice := n.Everywhere(ctx, ctx, false).Choose(ctx)
 		if !choice.HasHealthy() || w.own(choice.Used[0].Datacenter) {
 			return
@@ -69,13 +79,13 @@ func (w *Views) FindMoves(ctx context.Context, c *arrival.Change, from resolve.N
 }
 
 // forEachDisplaced calls visit concurrently for the names that c may send to another target.
-func (w *Views) forEachDisplaced(ctx context.Context, c *arrival.Change, from resolve.Name, visit func(arrival.Name, *resolve.Name)) {
+func (w *Views) forEachDisplaced(c *arrival.Change, held copies, from resolve.Name, visit func(arrival.Name, *resolve.Name)) {
 	if c.IsMaintenance() { // such an instance is never given out
 		return
 	}
 	var visits errgroup.Group
 	visits.SetLimit(parallelLoads)
-	for name := range w.displacedBy(ctx, c, from.OnlyPassing) {
+	for name := range displacedBy(c, held, from.OnlyPassing) {
 		visits.Go(func() error {
 			visit(name, w.lookupOf(name, from))
 			return nil
@@ -90,7 +100,8 @@ func (w *Views) lookupOf(name arrival.Name, n resolve.Name) *resolve.Name {
 	if name.Mesh {
 		kind = view.KindEndpoints
 	}
-	n.Service, n.Now, n.Source, n.Tagged, n.OneHop = name.Service, time.Now(), w.sourceWithoutEviction(kind), name.Tag != "", !name.Mesh
+	n.Service, n.Now, n.Source = name.Service, time.Now(), w.sourceWithoutEviction(kind)
+	n.Tagged, n.OneHop = name.Tag != "" || name.Port != 0, !name.Mesh
 	if name.Narrowing != (arrival.Narrowing{}) {
 		n.Narrow = func(_ string, all []*catalog.Instance) []*catalog.Instance {
 			return slices.DeleteFunc(slices.Clone(all), name.Excludes)

@@ -87,7 +87,8 @@ type Views struct {
 	cfg      Config
 	deps     Deps
 	prefetch []pattern
-	maxStale atomic.Int64 // in nanoseconds; 0 means no limit
+	maxStale atomic.Int64  // in nanoseconds; 0 means no limit
+	copied   chan struct{} // signals that the copy of a service has changed; capacity 1
 
 	mirrors atomic.Pointer[map[string]*remoteView] // keyed by datacenter; copied on write
 
@@ -113,7 +114,7 @@ func New(cfg Config, deps Deps) (*Views, error) {
 		deps.Budget == nil || deps.Decide == nil || deps.Logger == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: views of other datacenters need a datacenter, limits, a source, a budget and a logger")
 	}
-	w := &Views{cfg: cfg, deps: deps, listed: map[string]bool{}, removed: map[string]time.Time{}}
+	w := &Views{cfg: cfg, deps: deps, listed: map[string]bool{}, removed: map[string]time.Time{}, copied: make(chan struct{}, 1)}
 	for _, text := range cfg.Prefetch {
 		p, err := parsePattern(text)
 		if err != nil {
@@ -308,6 +309,7 @@ func (w *Views) add(dc string) error {
 	if err := m.Open(w.life); err != nil {
 		return err
 	}
+	m.OnFullChange(w.noteCopy)
 	for _, changed := range w.listeners {
 		m.OnChange(func(_ string, s view.Subject) { changed(dc, s) })
 	}

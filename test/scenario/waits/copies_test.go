@@ -164,7 +164,7 @@ func TestAgentsFetchWhatPortsAndRedirectedTagsLeadTo(t *testing.T) {
 		"main.old.service.any":   `,"Tags":["main"]`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			withApp(t, "1s1 1c1 2s1", func(string) string { return `primary_datacenter = "dc1"` }, func(s *lab.Sites, o operator) {
+			withApp(t, "1s1 1c1 2s1", withPrimary, func(s *lab.Sites, o operator) {
 				o.place("1s1", 1, "app", fields)
 				o.place("2s1", 2, "app", fields)
 				s.Resolver("old", `"Redirect": {"Service": "app"}`)
