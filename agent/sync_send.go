@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
@@ -95,14 +96,15 @@ func (s *Syncer) change(j *job) rpc.SyncChange {
 }
 
 // batches splits jobs into groups that each fit in one call. The deregistrations of checks start a new group, because the servers
-// commit the deregistrations of a call before its registrations.
+// commit the deregistrations of a call before its registrations. So do the services after a failing check of the node, because the
+// servers commit checks last.
 func batches(jobs []*job) [][]*job {
 	var out [][]*job
 	begin, bytes := 0, 0
 	for i, j := range jobs {
 		n := j.weight()
 		full := i-begin >= rpc.MaxSyncChanges || bytes+n > maxSyncBytes
-		if i > begin && (full || (j.dropCheck != "" && jobs[i-1].dropCheck == "")) {
+		if i > begin && (full || j.mustFollow(jobs[i-1])) {
 			out = append(out, jobs[begin:i])
 			begin, bytes = i, 0
 		}
@@ -112,6 +114,16 @@ func batches(jobs []*job) [][]*job {
 		out = append(out, jobs[begin:])
 	}
 	return out
+}
+
+// mustFollow reports whether j may be sent only after the job before it is committed.
+func (j *job) mustFollow(before *job) bool {
+	return (j.dropCheck != "" && before.dropCheck == "") || (j.service != nil && before.failsNode())
+}
+
+// failsNode reports whether j writes a check that can take all instances of the node out.
+func (j *job) failsNode() bool {
+	return slices.ContainsFunc(j.checks, func(c *catalog.Check) bool { return c.ServiceID == "" && c.Status != catalog.Passing })
 }
 
 // weight estimates the size of a job in a message, in bytes.

@@ -30,7 +30,8 @@ type job struct {
 
 // jobs returns the changes not yet sent to the servers, and the state version they correspond to.
 // Services are deregistered first, so that a new service can reuse a check ID. Checks are deregistered last, so that a failing
-// instance stays out of query results while its check is renumbered.
+// instance stays out of query results while its check is renumbered. Failing checks of the node precede the services, so that a
+// machine that rejoins in maintenance is not given out for a moment.
 func (s *state) jobs() ([]*job, uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -59,6 +60,7 @@ func (s *state) jobs() ([]*job, uint64) {
 		g := group{e.check.ServiceID, s.tokenFor(own, from, id == catalog.NodeMaintenance || from == fromAddress)}
 		pending[g] = append(pending[g], e.check)
 	}
+	firstService := len(out)
 	for _, id := range unsynced(s.services, func(e *serviceEntry) bool { return e.synced }) {
 		e := s.services[id]
 		g := group{id, s.tokenFor(e.token, e.from, false)}
@@ -71,7 +73,12 @@ func (s *state) jobs() ([]*job, uint64) {
 	for _, g := range groups {
 		e := s.services[g.serviceID]
 		quiet := e != nil && e.container != nil && e.lastRefused
-		out = append(out, &job{node: s.node, checks: pending[g], token: g.token, skipNodeInfo: true, quiet: quiet})
+		j := &job{node: s.node, checks: pending[g], token: g.token, skipNodeInfo: true, quiet: quiet}
+		if j.failsNode() {
+			out = slices.Insert(out, firstService, j)
+		} else {
+			out = append(out, j)
+		}
 	}
 	for _, j := range out {
 		j.grace = s.uncheckedOf(j.checks)

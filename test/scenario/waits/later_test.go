@@ -100,10 +100,34 @@ func TestStrandedPortAndRedirectGetNotes(t *testing.T) {
 		s.Resolver("solo", `"Failover": {"*": {"Datacenters": ["dc2"]}}`)
 		s.Resolver("red", `"Redirect": {"Service": "solo", "Datacenter": "dc1"}`)
 		s.Resolver("fine", `"Redirect": {"Service": "app", "Datacenter": "dc1"}`)
-		out := o.run("1s1", drainW1+" -wait", 0, "Note: app.service.m.port.consul has only", "Note: red as asked from other datacenters has only")
+		out := o.run("1s1", "drain wait "+idIn(o.run("1s1", drainW1, 0)), 0,
+			"Note: app.service.m.port.consul has only", "Note: red as asked from other datacenters has only")
 		if strings.Contains(out, "fine") {
 			t.Errorf("the output names a redirect that has another instance:\n%s", out)
 		}
 		s.Eventually(lab.Freshness, "as noted", s.Answers("2s1", "red.service", "NOERROR 10.9.0.1"))
+	})
+}
+
+// TestMachineRejoinsInMaintenance compares indexes, because a wrong answer would last only for one commit.
+func TestMachineRejoinsInMaintenance(t *testing.T) {
+	withApp(t, "1s1 1c1", nil, func(s *lab.Sites, o operator) {
+		o.send("1c1", `PUT /v1/agent/service/register {"Name":"own"}`)
+		o.run("1c1", "maint -enable -wait", 0)
+		client, catalogState := s.Nodes["1c1"], s.Nodes["1s1"].Parts.Store.State()
+		s.Must(client.Agent.Leave(s.T.Context()), s.Stop(client))
+		time.Sleep(10 * time.Second)
+		left := catalogState.Index()
+		s.Up("1c1")
+		time.Sleep(time.Minute)
+		_, instances := catalogState.ServiceInstances(nil, "own", false)
+		if len(instances) != 1 || !instances[0].InMaintenance() || instances[0].Service.CreateIndex <= left {
+			t.Fatalf("got the instances %v, want one that has returned in maintenance", instances)
+		}
+		for _, c := range instances[0].Checks {
+			if service := instances[0].Service.CreateIndex; c.IsMaintenance() && c.CreateIndex > service {
+				t.Errorf("the maintenance has returned at the index %d, after the service at %d", c.CreateIndex, service)
+			}
+		}
 	})
 }
