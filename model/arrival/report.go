@@ -58,6 +58,9 @@ type Report struct {
 	Notes []string
 }
 
+// StrandedNote returns the note for a name that a drain leaves without another instance.
+func StrandedNote(name string) string { return name + " has only drained instances" }
+
 // MaxNamed limits the members that a Report names for one cause in one datacenter.
 const MaxNamed = 500
 

@@ -230,7 +230,7 @@ func (s *Ops) strandedNotes(ctx context.Context, v *authz.Filter, d *catalog.Dra
 	st := s.Store.State()
 	count, names, err := answers.New(s.Backend, v, st).StrandedBy(ctx, d, slices.Collect(st.ServicesUnder(d)))
 	for _, name := range names {
-		notes = append(notes, name+" has only drained instances")
+		notes = append(notes, arrival.StrandedNote(name))
 	}
 	if count > len(names) {
 		notes = append(notes, fmt.Sprintf("further names have only drained instances: %d", count-len(names)))

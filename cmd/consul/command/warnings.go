@@ -35,6 +35,8 @@ func (p *warningPrinter) RoundTrip(r *http.Request) (*http.Response, error) {
 			p.app.Fail("Warning: %s", w)
 		}
 	}
-	p.last = list
+	if len(list) > 0 || r.Method != http.MethodGet { // a read may lie between the two
+		p.last = list
+	}
 	return resp, nil
 }

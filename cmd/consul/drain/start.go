@@ -152,7 +152,7 @@ func showPreview(c *command.Command, d *catalog.Drain, p *catalog.DrainPreview) 
 
 func warnOfStranded(c *command.Command, p *catalog.DrainPreview) {
 	for _, name := range p.StrandedNames {
-		c.Fail("Warning: %s has only drained instances", name)
+		c.Fail("Warning: %s", arrival.StrandedNote(name))
 	}
 	if more := p.Stranded - len(p.StrandedNames); more > 0 {
 		c.Fail("Warning: further names have only drained instances, but the list is limited or the token may not read them: %d", more)

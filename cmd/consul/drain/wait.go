@@ -2,6 +2,7 @@ package drain
 
 import (
 	"cmp"
+	"slices"
 
 	"consul.internal/cmd/consul/await"
 	"consul.internal/cmd/consul/command"
@@ -45,6 +46,9 @@ func wait(c *command.Command, waiter *await.Waiter, client *api.Client, dc strin
 		return err
 	}
 	if !asJSON {
+		r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { // the preview has warned of these
+			return out.Preview != nil && slices.ContainsFunc(out.Preview.StrandedNames, func(name string) bool { return note == arrival.StrandedNote(name) })
+		})
 		r.Show(c, "The drain stays. To wait again: consul drain wait "+shell.Args(out.Drain.ID))
 	}
 	return r.Exit()
