@@ -47,7 +47,8 @@ func (s *state) jobs() ([]*job, uint64) {
 	}
 	type group struct{ serviceID, token string }
 	pending := make(map[group][]*catalog.Check)
-	for _, id := range unsynced(s.checks, func(e *checkEntry) bool { return e.synced }) {
+	services := unsynced(s.services, func(e *serviceEntry) bool { return e.synced })
+	for _, id := range unsynced(s.checks, func(e *checkEntry) bool { return e.synced && !isMaintenanceOf(services, e.check) }) {
 		e := s.checks[id]
 		svc := s.services[e.check.ServiceID]
 		if e.pending && (svc == nil || svc.known) {
@@ -61,7 +62,7 @@ func (s *state) jobs() ([]*job, uint64) {
 		pending[g] = append(pending[g], e.check)
 	}
 	firstService := len(out)
-	for _, id := range unsynced(s.services, func(e *serviceEntry) bool { return e.synced }) {
+	for _, id := range services {
 		e := s.services[id]
 		g := group{id, s.tokenFor(e.token, e.from, false)}
 		out = append(out, &job{node: s.node, service: e.service, checks: pending[g], token: g.token, skipNodeInfo: true, quiet: e.container != nil})
@@ -84,6 +85,12 @@ func (s *state) jobs() ([]*job, uint64) {
 		j.grace = s.uncheckedOf(j.checks)
 	}
 	return append(out, s.checkRemovals()...), s.version
+}
+
+// isMaintenanceOf reports whether c is a maintenance that covers one of some services. It is written again with them, because somebody
+// may have removed the node from the catalog a moment ago.
+func isMaintenanceOf(serviceIDs []string, c *catalog.Check) bool {
+	return len(serviceIDs) > 0 && c.IsMaintenance() && (c.ServiceID == "" || slices.Contains(serviceIDs, c.ServiceID))
 }
 
 // checkRemovals returns the jobs that deregister checks. mu must be held.

@@ -131,3 +131,12 @@ func TestMachineRejoinsInMaintenance(t *testing.T) {
 		}
 	})
 }
+
+func TestRegistrationRestoresMaintenanceOfRemovedNode(t *testing.T) {
+	withApp(t, "1s1 1c1", nil, func(s *lab.Sites, o operator) {
+		o.run("1c1", "maint -enable -wait", 0)
+		o.send("1s1", fmt.Sprintf(`PUT /v1/catalog/deregister {"Node":%q}`, s.Nodes["1c1"].Name))
+		o.send("1c1", `PUT /v1/agent/service/register {"Name":"app"}`)
+		s.Expect("at once", "1s1", "app.service", both)
+	})
+}
