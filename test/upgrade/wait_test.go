@@ -22,10 +22,11 @@ func TestRollingUpgradeWait(t *testing.T) {
 	client.AwaitLeader(t)
 	follower.AwaitLeader(t)
 	awaitText(t, leader.Agent, "/v1/status/leader?dc=dc2", far.Addr)
+	awaitText(t, leader.Agent, "/v1/catalog/nodes", `"client"`)
 
 	drain := func(at *harness.Agent, dc string, exit int, texts ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), newer, "drain", "-http-addr="+at.Addr+":8500", "-datacenter="+dc, "-node=w1", "-for=1h", "-wait")
+		cmd := exec.CommandContext(t.Context(), newer, "drain", "-http-addr="+at.Addr+":8500", "-datacenter="+dc, "-node=client", "-for=1h", "-wait")
 		out, _ := cmd.CombinedOutput() // the exit code is checked
 		words := strings.Join(strings.Fields(string(out)), " ")
 		if got := cmd.ProcessState.ExitCode(); got != exit || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(words, text) }) {
