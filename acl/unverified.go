@@ -24,10 +24,18 @@ func Assumed(rules string) bool { return rules == byDefault || rules == byDenial
 
 // Cached returns the servers' last reply for a secret, or nil. It never contacts a server.
 func (r *Resolver) Cached(secret string) *Resolution {
+	if who := r.LastKnown(secret); who != nil {
+		return who.resolved
+	}
+	return nil
+}
+
+// LastKnown is like Cached, but returns the principal. That may have expired, so it is not fit to permit anything.
+func (r *Resolver) LastKnown(secret string) *Principal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if t := r.tokens[cmp.Or(secret, AnonymousSecret)]; t != nil {
-		return t.principal.resolved
+		return t.principal
 	}
 	return nil
 }

@@ -107,6 +107,7 @@ reconnect_timeout_wan = "72h"
 session_grace         = "10s"
 session_ttl_min       = "10s"
 disable_remote_exec   = true
+record_lookups        = "agents"
 
 federation {
   lost_after = "5s"

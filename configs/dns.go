@@ -15,6 +15,7 @@ import (
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
+	"consul.internal/model/lookups"
 	"consul.internal/model/upstream"
 )
 
@@ -143,4 +144,13 @@ func (r *resolver) transfer() transfer.Config {
 		r.errorf(key, "%s: only servers can transfer the zone, and this agent is a client; configure it on the servers", key)
 	}
 	return c
+}
+
+// lookups returns the value of record_lookups.
+func (r *resolver) lookups() lookups.Mode {
+	mode := cmp.Or(lookups.Mode(value(r.f.RecordLookups)), lookups.Agents)
+	if mode != lookups.Agents && mode != lookups.Addresses && mode != lookups.Off {
+		r.errorf("record_lookups", `record_lookups cannot be %q: use "agents", "addresses" or "off"`, mode)
+	}
+	return mode
 }

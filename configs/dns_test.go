@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/model/lookups"
 )
 
 // TestTransfer checks the keys for zone transfers.
@@ -102,6 +104,14 @@ func TestKeepPrivateNamesKey(t *testing.T) {
 		}
 		if s.DNS.KeepPrivateNames != want {
 			t.Errorf("%s: got %v, want %v", text, s.DNS.KeepPrivateNames, want)
+		}
+	}
+}
+
+func TestRecordLookupsKey(t *testing.T) {
+	for text, want := range map[string]lookups.Mode{``: lookups.Agents, `record_lookups = "off"`: lookups.Off} {
+		if s, _ := mustLoad(t, "-data-dir=d", "-hcl", text); s.Lookups != want {
+			t.Errorf("%q: got %q, want %q", text, s.Lookups, want)
 		}
 	}
 }

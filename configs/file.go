@@ -122,6 +122,7 @@ type file struct {
 	RPC                  rpcFile            `hcl:"rpc" doc:"streaming between agents"`
 	SessionGrace         *time.Duration     `hcl:"session_grace" doc:"servers only: how long sessions outlive the failure of their node; 0s ends them at once"`
 	SessionTTLMin        *time.Duration     `hcl:"session_ttl_min" doc:"servers only: minimum TTL for new sessions; at least 1s"`
+	RecordLookups        *string            `hcl:"record_lookups" reload:"yes" doc:"what the agent records for consul lookups: agents, addresses (also the clients' addresses) or off"`
 	DisableRemoteExec    *bool              `hcl:"disable_remote_exec" doc:"refuse consul exec on this node"`
 	Telemetry            telemetryFile      `hcl:"telemetry" doc:"metrics collection and export"`
 	HTTP                 httpFile           `hcl:"http_config" doc:"HTTP API settings"`

@@ -20,6 +20,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/version"
 	"consul.internal/mesh/authority"
+	"consul.internal/model/lookups"
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/view"
@@ -99,6 +100,7 @@ func TestDefaults(t *testing.T) {
 			SessionGrace:     10 * time.Second,
 			DefaultQueryTime: 5 * time.Minute, MaxQueryTime: 10 * time.Minute, ACL: backend.ACL{DefaultAllow: true, DownPolicy: "extend-cache"},
 		},
+		Lookups:    lookups.Agents,
 		Leaving:    LeaveSettings{OnTerminate: true, DrainTime: 5 * time.Second},
 		Joining:    JoinSettings{LAN: gossip.Retry{RetryInterval: 30 * time.Second}, WAN: gossip.Retry{RetryInterval: 30 * time.Second}},
 		Federation: Federation{LostAfter: 5 * time.Second},

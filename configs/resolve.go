@@ -106,7 +106,7 @@ func (r *resolver) settings() *Settings {
 	s.Agent = r.agent(s)
 	s.Containers = r.containers(s)
 	r.builtinProxy(s)
-	s.RemoteExec = !or(f.DisableRemoteExec, true)
+	s.RemoteExec, s.Lookups = !or(f.DisableRemoteExec, true), r.lookups()
 	r.gossipKey()
 	r.words()
 	r.bounds()

@@ -15,6 +15,7 @@ import (
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
+	"consul.internal/model/lookups"
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/archiver"
@@ -55,6 +56,7 @@ type Settings struct {
 	Telemetry   Telemetry
 	Definitions Definitions
 	RemoteExec  bool // whether to run "consul exec" jobs
+	Lookups     lookups.Mode
 
 	certificates checksums // of the files that the sources name, as they were at the load
 

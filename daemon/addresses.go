@@ -67,6 +67,7 @@ func (d *Daemon) newAddressWatch() {
 	}
 	d.addresses = advertised.New(d.opts.Host, d.settings.Addresses.Advertised(), before)
 	_, _ = d.addresses.Look() // watchAddresses reports an error
+	d.noteOwnAddresses()
 }
 
 // addressLost reports whether the machine no longer has the agent's advertised LAN address.
@@ -100,6 +101,7 @@ func (d *Daemon) watchAddresses(ctx context.Context) {
 	w := &addressWatcher{Daemon: d}
 	for moved := false; !moved && sleep.For(ctx, lookEvery); {
 		lost, err := d.addresses.Look()
+		d.noteOwnAddresses()
 		if err != nil && w.unreadable.Allow(lookWarning) {
 			d.log.Warn("cannot list this machine's addresses, so the agent will not notice if one is removed; retrying", zap.Error(err))
 		}

@@ -17,6 +17,7 @@ import (
 	"consul.internal/agent/readcache"
 	"consul.internal/agent/sources"
 	"consul.internal/agent/tokens"
+	"consul.internal/agent/usage"
 	"consul.internal/configs"
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/readiness"
@@ -95,6 +96,7 @@ type Daemon struct {
 	router    *federation.Router
 	pools     *pools.Pools
 	views     views
+	lookups   *usage.Table
 	store     *store.Store   // nil on a client
 	srv       *server.Server // nil on a client
 	caller    rpc.Caller     // counts requests and forwards them to the router
@@ -146,7 +148,7 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 		opts.Clock = boottime.System()
 	}
 	d := &Daemon{
-		opts: opts, log: opts.Logger, settings: settings,
+		opts: opts, log: opts.Logger, settings: settings, lookups: usage.NewTable(settings.Lookups),
 		shutdown: shutdown{done: make(chan struct{}), left: make(chan struct{}), cancel: func() {}},
 	}
 	d.latest.Store(settings)
@@ -232,6 +234,7 @@ func (d *Daemon) Open(ctx context.Context) (err error) {
 	if err := d.openIdentity(life); err != nil {
 		return err
 	}
+	d.openLookups(life)
 	if err := d.pools.Open(life); err != nil {
 		return err
 	}

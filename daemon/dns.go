@@ -23,7 +23,7 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	near := distances.New(d.caller, d.pools.Coordinate, d.tokens.DNS)
 	d.wg.Go(func() { near.Run(ctx) })
 	deps := dnsserver.Deps{
-		Source: d.views.all, Logger: d.log.Named("dns"),
+		Source: d.views.all, Lookups: d.lookups, Logger: d.log.Named("dns"),
 		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentRoster(d.hasLeader()),
 		Near: near.ByNode, Clock: d.opts.Clock, Sockets: d.opts.Sockets, Loaded: d.views.loaded,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,

@@ -22,6 +22,11 @@ func (d *Daemon) answer(ctx context.Context, q rpc.Question) rpc.Answer {
 	ctx, cancel := context.WithTimeout(ctx, rpc.AgentAnswerTime)
 	defer cancel()
 	out := rpc.Answer{Arrival: make([]arrival.Answer, len(q.Arrival))}
+	if q.Lookups != nil {
+		if out.Lookups = d.readLookups(q.Lookups); out.Lookups == nil {
+			return rpc.Answer{Cause: inquiry.Starting}
+		}
+	}
 	var wg sync.WaitGroup
 	for i := range q.Arrival {
 		wg.Go(func() { out.Arrival[i] = d.confirm(ctx, &q.Arrival[i]) })

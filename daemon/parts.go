@@ -5,6 +5,7 @@ import (
 	"consul.internal/agent/guard"
 	"consul.internal/agent/identity"
 	"consul.internal/agent/tokens"
+	"consul.internal/agent/usage"
 	"consul.internal/dnsserver"
 	"consul.internal/federation/pools"
 	"consul.internal/httpapi"
@@ -35,6 +36,7 @@ type Parts struct {
 	DNS     *dnsserver.Server
 	HTTP    *httpapi.Server
 	Metrics *metrics.Registry
+	Lookups *usage.Table
 
 	Primary   func() string
 	HasLeader func() bool
@@ -61,6 +63,6 @@ func (d *Daemon) Parts() Parts {
 		Caller: d.caller, Local: d.local, Views: d.views.all, Pools: d.pools, Tokens: d.tokens, Guard: d.guard, Leaves: d.leaves,
 		TLS: d.tls, DNS: d.dns, HTTP: d.http, Metrics: d.opts.Metrics, Primary: d.primary, HasLeader: d.hasLeader(), Mirror: d.views.names,
 		Store: d.store, Operations: d.srv, Feed: d.views.feed, Paths: d.paths, FederationProblems: d.federationProblems,
-		Keeper: d.keeper, Root: d.root, EnrolmentStatus: d.enrolmentStatus,
+		Lookups: d.lookups, Keeper: d.keeper, Root: d.root, EnrolmentStatus: d.enrolmentStatus,
 	}
 }

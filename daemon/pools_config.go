@@ -54,7 +54,7 @@ func lanConfig(s *configs.Settings, nodeID string) lan.Config {
 		g.Encryption.Keys = []string{s.Gossip.Key}
 	}
 	if dir := s.Paths.DataDir; dir != "" && !s.Dev {
-		g.SnapshotPath = filepath.Join(dir, "serf", "local.snapshot")
+		g.SnapshotPath = lanSnapshotIn(dir)
 		g.Encryption.KeyringFile = filepath.Join(dir, "serf", "local.keyring")
 	}
 	applyTiming(&g.Timers, s.Gossip.LAN)
@@ -119,3 +119,5 @@ func wanConfig(s *configs.Settings, nodeID string) wan.Config {
 	applyTiming(&g.Timers, s.Gossip.WAN)
 	return cfg
 }
+
+func lanSnapshotIn(dataDir string) string { return filepath.Join(dataDir, "serf", "local.snapshot") }

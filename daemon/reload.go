@@ -68,6 +68,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	for _, w := range append(httpsWarnings(secured), d.tls.Warnings()...) {
 		d.log.Warn(w)
 	}
+	d.lookups.SetMode(next.Lookups) // before DNS drops its packed answers with their rows
 	if dnsOn {
 		errs = append(errs, d.dns.Reload(next.DNS))
 	}

@@ -3,7 +3,9 @@ package dnsserver
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -11,7 +13,9 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/agent/usage"
 	"consul.internal/model/catalog"
+	"consul.internal/model/lookups"
 	"consul.internal/test/harness"
 	"consul.internal/view"
 )
@@ -69,6 +73,28 @@ func BenchmarkFast(b *testing.B) {
 				s.respond(req, make([]byte, udpBuffer), client{addr: local})
 			}
 			benchBatches(b, s, req)
+		})
+	}
+}
+
+// BenchmarkRecording is BenchmarkRespond for a client on another machine, with each value of record_lookups.
+func BenchmarkRecording(b *testing.B) {
+	for _, mode := range []lookups.Mode{"absent", lookups.Agents, lookups.Addresses} {
+		b.Run(string(mode), func(b *testing.B) {
+			s := benchServer(b)
+			s.deps.Lookups = usage.NewTable(mode)
+			if s.deps.Lookups.SetOwn(slices.Repeat([]netip.Addr{netip.MustParseAddr("10.0.0.1")}, 4)); mode == "absent" {
+				s.deps.Lookups = nil
+			}
+			req, err := question("web.service.consul.", dns.TypeA).Pack()
+			if err != nil {
+				b.Fatal(err)
+			}
+			out, from := make([]byte, udpBuffer), client{addr: netip.MustParseAddr("10.0.0.2"), tcp: true}
+			b.ReportAllocs()
+			for b.Loop() {
+				s.respond(req, out, from)
+			}
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/agent/usage"
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/steer"
@@ -148,10 +149,15 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 		rec.lasts = min(rec.lasts, a.Until.Sub(now), clockCheck)
 	}
 	p.byLocality = a.ByLocality
+	row := p.s.deps.Lookups.Allot(a.Hits[0])
+	if row != 0 {
+		rec.lasts = min(rec.lasts, usage.RowLife)
+	}
 	validity, ok := rec.validity(began)
 	if !ok {
 		return nil, none, false
 	}
+	validity.Row = uint32(row)
 	if a.Scoped || (rec.lookups > 1 && drawsTargets(z, &a)) {
 		// These answers vary per query. a.Scoped means that a target is a prepared query, or has a traffic policy or a drain.
 		return nil, validity, len(a.Answer) > 0

@@ -4,10 +4,12 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"consul.internal/agent/usage"
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/udp"
+	"consul.internal/model/lookups"
 	"consul.internal/view"
 )
 
@@ -114,6 +116,7 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	switch {
 	case e != nil && len(e.Answer()) > 0:
 		a = e.Answer()
+		c.s.deps.Lookups.Touch(usage.Row(e.Row()), lookups.ByDNS, from.addr, c.now)
 		rcode, r.Stale = a.Rcode(), a.Has(fastpath.Stale)
 		r.Scope = scopeOf(q.SubnetBits(), fastClientOf(q, from), localityBits, a.Has(fastpath.ByClient))
 		r.TC = r.TC || a.Has(fastpath.NeedsAll)

@@ -139,6 +139,7 @@ func (x *resolution) chase(ctx context.Context, c *chain, target string, qtype u
 
 // take adds the local reply a to c. It returns the next name to resolve, or "" if the chain ends here.
 func (x *resolution) take(c *chain, name authdns.Name, qtype uint16, a *authdns.Reply) (next string) {
+	x.s.noteLookup(x.from, a)
 	if a.Err != nil {
 		c.fail(a.Err)
 		return ""

@@ -7,8 +7,10 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/internal/metrics"
+	"consul.internal/model/lookups"
 )
 
 // openObserver opens the query log and dnstap according to the configuration.
@@ -76,3 +78,10 @@ func (s *Server) publishAges(r *metrics.Registry) {
 
 // Top returns the n most frequent queries.
 func (d Direct) Top(n int) observe.Summary { return d.s.count.top.Summary(n, time.Now()) }
+
+// noteLookup records the names that a client has used on the slow path.
+func (s *Server) noteLookup(from client, a *authdns.Reply) {
+	if from.real {
+		s.deps.Lookups.Note(lookups.ByDNS, from.addr, a.Hits[:]...)
+	}
+}

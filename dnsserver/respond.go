@@ -56,6 +56,7 @@ func (s *Server) handle(message, out []byte, from client) (resp []byte) {
 		s.count.ignored.Add(1)
 		return nil
 	}
+	from.real = true
 	req := &request{wire: message, out: out, from: from, msg: new(dns.Msg)}
 	defer func() {
 		if v := recover(); v != nil {
@@ -211,12 +212,14 @@ func (s *Server) answer(req *request) (r *dns.Msg, stale bool) {
 	}
 	a := req.live.zone.AnswerTo(ctx, name, question.Qtype, clientAddr)
 	ctx.Cancel()
+	s.noteLookup(req.from, &a)
 	if goesUpstream(name, question.Qtype, &a, req.msg.RecursionDesired) && s.mayAsk(a.Via, req.from) {
 		return r, s.forward(req, r, name, &a, version)
 	}
 	if a.Outside && prefersLocal(name, question.Qtype, &a) {
 		if own, ok := s.localOnly(req.live, name, question.Qtype); ok {
 			a = own
+			s.noteLookup(req.from, &a)
 		}
 	}
 	if a.Outside && s.hasServers(a.Via) {

@@ -24,6 +24,8 @@ type client struct {
 	encrypted bool
 	// program is set for a program of this machine that asks at the MachinePort.
 	program bool
+	// real is set for a message from a client, as opposed to an explanation or a status check.
+	real bool
 	// onWait, if non-nil, is called before the query blocks on the network.
 	onWait func()
 	trace  *stepTrace // collects the lookups for an explanation; optional

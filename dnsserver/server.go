@@ -14,6 +14,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"consul.internal/agent/usage"
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/observe"
@@ -60,6 +61,8 @@ type Deps struct {
 	Transfer *transfer.Server
 	// Caller forwards DNS updates and NOTIFY messages to the servers.
 	Caller rpc.Caller
+	// Lookups records the names that clients ask for. It is optional.
+	Lookups *usage.Table
 	// Audit records DNS updates. It is nil unless audit.enabled is set.
 	Audit *audit.Log
 	// Sockets keeps the sockets open across a restart. It is nil without systemd.

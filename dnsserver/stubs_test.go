@@ -3,7 +3,9 @@ package dnsserver
 import (
 	"context"
 
+	"consul.internal/agent/usage"
 	"consul.internal/internal/fault"
+	"consul.internal/model/lookups"
 	"consul.internal/model/roster"
 )
 
@@ -12,6 +14,7 @@ func withStubs(d Deps) Deps {
 	if d.Datacenters == nil {
 		d.Datacenters = roster.Of("dc1")
 	}
+	d.Lookups = usage.NewTable(lookups.Agents) // as in an agent, so that the tests of allocations and the benchmarks include it
 	if d.Caller == nil {
 		d.Caller = noServers{}
 	}

@@ -13,6 +13,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/lookups"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 )
@@ -156,8 +157,17 @@ func (s queryAPI) execute(w http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	in.Steers = true
 	out, err := edge.Read(w, r, s.deps.Caller, rpc.QueryExecute, in)
+	asked := s.lookedUp(r, lookups.Query, in.Query)
 	if err != nil {
-		return nil, s.missing(err)
+		if err = s.missing(err); !isRefusal(err) {
+			hits := asked.FailedHits()
+			s.noteLookup(r, hits[:]...)
+		}
+		return nil, err
+	}
+	if len(out.Instances) > 0 || s.mayHaveRead(w, r, out.Service) {
+		hits := out.Executed.Hits(asked, lookups.NameOf(lookups.Service, out.Datacenter, out.Service))
+		s.noteLookup(r, hits[:]...)
 	}
 	datacenter, instances := out.Datacenter, out.Instances
 	if out.Candidates != nil {

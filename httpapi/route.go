@@ -38,7 +38,7 @@ func (s *Server) handlerOf(routes []edge.Route) http.Handler {
 	mux := http.NewServeMux()
 	items := map[string]http.Handler{} // handlers of subtree routes, keyed by path prefix
 	for _, rt := range routes {
-		h := s.measure(rt, s.wrap(rt))
+		h := s.measure(rt, s.wrap(s.recording(rt)))
 		pattern := rt.Path
 		if strings.HasSuffix(pattern, "/") {
 			pattern += "{item...}"

@@ -22,6 +22,7 @@ import (
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
+	"consul.internal/model/lookups"
 )
 
 // routes returns the API routes, excluding the debug endpoints and the web UI.
@@ -86,6 +87,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Get(arrival.DrainPath, opr.drainArrival),
 		edge.Get(arrival.MaintenancePath, grd.nodeWrite(agt.maintenanceArrival)),
 		edge.Get(arrival.MaintenancePath+"/", agt.serviceMaintenanceArrival),
+		edge.Get(lookups.Path, func(_ http.ResponseWriter, r *http.Request) (any, error) { return edge.AskLookups(r, s.deps.Caller) }),
 		edge.Get("/v1/health/checks/", hlt.checks),
 		edge.Get("/v1/health/connect/", hlt.connect),
 		edge.Get("/v1/health/ingress/", hlt.ingress),

@@ -76,6 +76,7 @@ type Deps struct {
 	OwnDNS records.Own
 	// Steered answers ?steered, and the discovery reads of the steered port.
 	Steered *steered.Handler
+	Lookups Lookups
 	// FullCopies describes the agent's full copies, each of which holds all names of one datacenter for use during an outage.
 	FullCopies func() []datacenters.FullCopy
 	// Sources are the catalog sources that the agent runs, such as the container engine watcher.

@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/model/arrival"
 	"consul.internal/model/inquiry"
+	"consul.internal/model/lookups"
 )
 
 // The time limits of an inquiry. Each level leaves the one below it the time to answer.
@@ -25,12 +26,13 @@ var (
 
 // Question is what an inquiry asks. Question, Answer and Tally have one field for each kind of question.
 type Question struct {
-	Arrival []arrival.Change `cbor:",omitempty"`
+	Arrival []arrival.Change  `cbor:",omitempty"`
+	Lookups *lookups.Question `cbor:",omitempty"`
 }
 
 // IsValid reports whether q is within the limits.
 func (q *Question) IsValid() bool {
-	return len(q.Arrival) <= arrival.MaxChanges &&
+	return len(q.Arrival) <= arrival.MaxChanges && (q.Lookups == nil || len(q.Lookups.Keys) <= lookups.MaxKeys) &&
 		!slices.ContainsFunc(q.Arrival, func(c arrival.Change) bool { return max(len(c.Services), len(c.Moves.Names)) > arrival.MaxServices })
 }
 
@@ -39,20 +41,31 @@ type Answer struct {
 	// Cause is set if there is no answer.
 	Cause   inquiry.Cause    `cbor:",omitempty"`
 	Arrival []arrival.Answer `cbor:",omitempty"`
+	Lookups *lookups.Answer  `cbor:",omitempty"`
 }
 
 // Tally combines the answers of many agents.
 type Tally struct {
 	Arrival []arrival.Tally `cbor:",omitempty"`
+	Lookups *lookups.Tally  `cbor:",omitempty"`
 }
 
 // NewTally returns the Tally of no answers to q.
-func (q *Question) NewTally() Tally { return Tally{Arrival: make([]arrival.Tally, len(q.Arrival))} }
+func (q *Question) NewTally() Tally {
+	t := Tally{Arrival: make([]arrival.Tally, len(q.Arrival))}
+	if q.Lookups != nil {
+		t.Lookups = new(lookups.Tally)
+	}
+	return t
+}
 
 // Add counts the answer of a node. It reports false, and counts nothing, if the answer does not fit the question.
 func (t *Tally) Add(node string, server bool, a Answer) bool {
-	if a.Cause != "" || len(a.Arrival) != len(t.Arrival) {
+	if a.Cause != "" || len(a.Arrival) != len(t.Arrival) || (a.Lookups == nil) != (t.Lookups == nil) {
 		return false
+	}
+	if a.Lookups != nil {
+		t.Lookups.Add(node, server, a.Lookups)
 	}
 	for i, answer := range a.Arrival {
 		t.Arrival[i].Add(node, server, answer)
@@ -62,8 +75,11 @@ func (t *Tally) Add(node string, server bool, a Answer) bool {
 
 // Merge is like Add for another Tally.
 func (t *Tally) Merge(o Tally) bool {
-	if len(o.Arrival) != len(t.Arrival) {
+	if len(o.Arrival) != len(t.Arrival) || (o.Lookups == nil) != (t.Lookups == nil) {
 		return false
+	}
+	if o.Lookups != nil {
+		t.Lookups.Merge(o.Lookups)
 	}
 	for i, tally := range o.Arrival {
 		t.Arrival[i].Merge(tally)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/lookups"
 	"consul.internal/model/query"
 	"consul.internal/steer"
 )
@@ -118,6 +119,8 @@ type QueryExecuteReply struct {
 	Leads   bool           `cbor:",omitempty"`
 	// Remote is like Applied for the log of Datacenter, after a failover.
 	Remote query.Position `cbor:",omitempty"`
+	// Executed identifies the query for the caller's record of lookups.
+	Executed lookups.Execution `cbor:",omitempty"`
 	// Reasons says why each datacenter was used or skipped in a failover.
 	Reasons []steer.Reason `cbor:",omitempty"`
 	// Candidates is set if the request has Steers, and a traffic policy or a drain applies. The caller then picks instances from

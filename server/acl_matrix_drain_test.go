@@ -2,8 +2,10 @@ package server_test
 
 import (
 	"testing"
+	"time"
 
 	"consul.internal/acl"
+	"consul.internal/model/lookups"
 	"consul.internal/rpc"
 	"consul.internal/test/servertest"
 )
@@ -24,6 +26,15 @@ func drainCalls() map[string]call {
 		}),
 		"Inquiry.Datacenter": plain(rpc.InquireDatacenter, emptyInquiry),
 		"Inquiry.Server":     plain(rpc.InquireServer, emptyInquiry),
+		"Lookups.Report": plain(rpc.LookupsReport, func(_ *matrix, s string) *rpc.LookupsRequest {
+			return &rpc.LookupsRequest{Target: servertest.By(s), Request: lookups.Request{Names: []string{"web"}, Since: time.Hour}}
+		}),
+		"Lookups.Site": plain(rpc.LookupsSite, func(_ *matrix, s string) *rpc.LookupsSiteRequest {
+			return &rpc.LookupsSiteRequest{Target: servertest.By(s)}
+		}),
+		"Lookups.Ask": plain(rpc.LookupsAsk, func(_ *matrix, s string) *rpc.LookupsAskRequest {
+			return &rpc.LookupsAskRequest{Target: servertest.By(s)}
+		}),
 		"Drain.List": plain(rpc.DrainList, func(_ *matrix, s string) *rpc.DrainListRequest {
 			return &rpc.DrainListRequest{ReadOptions: servertest.Asking(s)}
 		}),

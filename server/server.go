@@ -16,6 +16,7 @@ import (
 	"consul.internal/server/enrolops"
 	"consul.internal/server/historyops"
 	"consul.internal/server/inquiryops"
+	"consul.internal/server/lookupops"
 	"consul.internal/server/queryops"
 	"consul.internal/server/replication"
 	"consul.internal/server/zoneops"
@@ -54,6 +55,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 	}, deps.Primary)
 	s := &Server{Backend: b, Entries: configops.New(b), deps: deps, streams: map[string]streamHandler{}}
 	inquiries := inquiryops.New(b, inquiryops.Deps{Members: deps.Members, Answer: deps.Answer, AskClients: deps.AskClients, Federated: s.federated})
+	lookupops.New(b, inquiries)
 	s.Drains = drainops.New(b, drainops.Deps{
 		Inquiries: inquiries, DNSToken: deps.DNSToken, FindMoves: deps.FindMoves,
 		Position: func() view.Position { return s.deps.Feed.Position() },

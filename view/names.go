@@ -3,6 +3,8 @@ package view
 import (
 	"cmp"
 	"time"
+
+	"consul.internal/model/lookups"
 )
 
 // Names lists the services of a datacenter, including those that have only rules.
@@ -53,4 +55,26 @@ func (m *Mirror) ServiceNames() (Names, error) {
 		}
 	}
 	return names, nil
+}
+
+// Presence says whether a service exists, whatever the filter allows. name must be folded.
+func (l *Local) Presence(name string) lookups.Presence {
+	switch {
+	case !l.dir.names.lacks(KindService, []byte(name)):
+		return lookups.Found
+	case !l.dir.Ready():
+		return lookups.Unsure
+	}
+	return lookups.Missing
+}
+
+// Presence says whether a service exists according to the name index. It asks no server. name must be folded.
+func (m *Mirror) Presence(name string) lookups.Presence {
+	switch index := m.index.published.Load(); {
+	case index != nil && index.hashes.has(hashOf(KindService, []byte(name))):
+		return lookups.Found
+	case index == nil || m.stateAt(index.proof, time.Now()).Stale:
+		return lookups.Unsure
+	}
+	return lookups.Missing
 }

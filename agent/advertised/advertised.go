@@ -6,6 +6,7 @@ package advertised
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -152,4 +153,11 @@ func (w *Watch) Interface(a netip.Addr) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen[a.WithZone("")]
+}
+
+// Present returns the addresses of the last Look, without loopback and link-local ones, sorted.
+func (w *Watch) Present() []netip.Addr {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(w.since), netip.Addr.Compare), func(a netip.Addr) bool { return !a.IsGlobalUnicast() })
 }

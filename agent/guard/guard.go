@@ -159,6 +159,17 @@ func (g *Guard) Accessor(ctx context.Context, secret string) string {
 	return who.Accessor
 }
 
+// Known returns the rights of a token if this agent has them at hand, and otherwise nil. It does not wait.
+func (g *Guard) Known(secret string) *acl.Principal {
+	if g.cache != nil {
+		return g.cache.LastKnown(secret)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	who, _ := g.others.Principal(ctx, secret) // nil after an error
+	return who
+}
+
 // HidesService reports whether the DNS token is known to lack read access to the named service.
 func (g *Guard) HidesService(ctx context.Context, name string) bool {
 	who, err := g.Principal(ctx, g.deps.Tokens.DNS())

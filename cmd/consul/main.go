@@ -31,6 +31,7 @@ import (
 	"consul.internal/cmd/consul/keyring"
 	"consul.internal/cmd/consul/kv"
 	"consul.internal/cmd/consul/lock"
+	"consul.internal/cmd/consul/lookups"
 	"consul.internal/cmd/consul/machines"
 	"consul.internal/cmd/consul/members"
 	"consul.internal/cmd/consul/migrate"
@@ -75,7 +76,8 @@ func commands() command.Set {
 	}
 	return command.Join(own,
 		acl.Commands(), announce.Commands(), catalog.Commands(), config.Commands(), connect.Commands(), debug.Commands(), dns.Commands(),
-		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), federation.Commands(), intention.Commands(),
+		doctor.Commands(), drain.Commands(), event.Commands(), explain.Commands(), lookups.Commands(),
+		federation.Commands(), intention.Commands(),
 		history.Commands(),
 		keyring.Commands(), kv.Commands(), lock.Commands(), machines.Commands(), members.Commands(), migrate.Commands(),
 		operator.Commands(), proxy.Commands(), query.Commands(), resolver.Commands(), services.Commands(), setup.Commands(),

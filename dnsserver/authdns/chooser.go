@@ -32,5 +32,6 @@ func (c Chooser) Parse(name string) Name { return c.z.Parse(name) }
 
 // Choose divides the traffic among the instances of a name whose Kind is Service.
 func (c Chooser) Choose(ctx context.Context, name Name) steer.Choice {
-	return query{z: c.z, ctx: ctx, remoteCtx: ctx, name: name}.choose()
+	choice, _ := query{z: c.z, ctx: ctx, remoteCtx: ctx, name: name}.choose()
+	return choice
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/model/catalog"
+	"consul.internal/model/lookups"
 	"consul.internal/view"
 )
 
@@ -64,6 +65,7 @@ func (q *query) browse() Reply {
 	if q.z.opt.Services == nil {
 		return q.nodata()
 	}
+	q.foundHere(lookups.Service, lookups.Any)
 	names, stale, err := q.z.opt.Services(q.ctx)
 	if err != nil {
 		return q.failed(err)
@@ -169,6 +171,7 @@ func (q *query) browsedService() (*view.Service, Reply, bool) {
 		return nil, q.failed(err), false
 	}
 	q.note(st)
+	q.found(svc != nil)
 	return svc, Reply{}, true
 }
 

@@ -57,6 +57,7 @@ func (q *query) mesh() Reply {
 	if err == nil {
 		q.note(st)
 	}
+	q.found(svc != nil)
 	if q.name.Mesh == labelVirtual && svc == nil && q.name.Datacenter == "" {
 		return q.virtualElsewhere()
 	}
@@ -83,6 +84,7 @@ func (q *query) virtualElsewhere() Reply {
 		return q.nodata()
 	}
 	c := r.Choose(q.remoteCtx)
+	q.found(n.HasFound())
 	if c.Err != nil {
 		return q.failed(c.Err)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/model/lookups"
 	"consul.internal/view"
 )
 
@@ -15,6 +16,7 @@ func (q *query) node() Reply {
 		return q.failed(err)
 	}
 	q.note(st)
+	q.found(n != nil)
 	switch {
 	case n == nil && q.z.src.Below(q.ctx, q.name.Datacenter, q.name.Label):
 		return q.nodata() // empty non-terminal, such as rack7 when host.rack7 exists
@@ -81,10 +83,12 @@ func (q *query) reverse() Reply {
 	target := ""
 	for _, n := range a.Nodes {
 		if target = nodeName(n.Name, q.z.opt.Datacenter, q.z.primary.name); target != "" {
+			q.foundHere(lookups.Node, n.Name)
 			break
 		}
 	}
 	for k := 0; target == "" && k < len(a.Services); k++ {
+		q.foundHere(lookups.Service, a.Services[k].Service.Name)
 		target = serviceName(a.Services[k].Service.Name, q.z.opt.Datacenter, q.z.primary.name)
 	}
 	switch {

@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/lookups"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -32,8 +33,9 @@ type Result struct {
 	HasTTL     bool                // whether TTL is set; if not, the service's TTL applies
 	Instances  []*catalog.Instance // in answer order
 	Stale      bool
-	Parent     bool           `cbor:"-"` // another query has a name below this one, so the name exists even without instances
-	Reasons    []steer.Reason `cbor:"-"` // why each target was used or skipped; set if the query failed over
+	Parent     bool              `cbor:"-"` // another query has a name below this one, so the name exists even without instances
+	Reasons    []steer.Reason    `cbor:"-"` // why each target was used or skipped; set if the query failed over
+	Executed   lookups.Execution `cbor:",omitempty"`
 	// Candidates are set if a traffic policy or a drain applies. Each answer is then chosen from them instead of Instances.
 	Candidates *steer.Candidates `cbor:",omitempty"`
 }
@@ -64,6 +66,9 @@ func (q *query) prepared() Reply {
 		return q.missing()
 	case err != nil:
 		return q.failed(err)
+	}
+	if res.Service != "" { // otherwise the name is only the parent of a query
+		q.setHits(res.Executed.Hits(q.asked(), lookups.NameOf(lookups.Service, res.Datacenter, res.Service)))
 	}
 	if len(res.Instances) == 0 {
 		return q.noResult(&res)

@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/lookups"
 )
 
 // fromZone builds the answer for a name in a user's zone (RFC 1034, section 4.3.2).
@@ -15,6 +16,9 @@ func (q *query) fromZone(f *zoneMatch) Reply {
 	first := q.own == nil
 	if first {
 		q.own = &Own{Zone: f.zone.Name, Match: f.Match}
+	}
+	if len(f.Sets) > 0 {
+		q.foundHere(lookups.Record, f.Name)
 	}
 	q.own.BySerial = q.own.BySerial || f.Outcome != dnszone.Exact || f.name == f.zone.Name
 	qtype := dnszone.Type(q.qtype)

@@ -13,7 +13,8 @@ import (
 
 // choose decides which instances receive the traffic for the queried service name. It applies splits and failover, or spans
 // datacenters for "any" and "all". The receiver is a value, so that q does not escape to the heap for other kinds of names.
-func (q query) choose() steer.Choice {
+// exists reports whether the service was found anywhere, even without a matching instance.
+func (q query) choose() (c steer.Choice, exists bool) {
 	opt := &q.z.opt
 	n := &resolve.Name{
 		Source: q.z.src.Service, Service: q.name.Label, Datacenter: q.name.Datacenter, Client: q.z.ClientAt(q.client), Now: time.Now(),
@@ -32,9 +33,11 @@ func (q query) choose() steer.Choice {
 	}
 	if everywhere {
 		n.Datacenter = ""
-		return n.Everywhere(q.ctx, q.remoteCtx, q.name.Datacenter == labelAll).Choose(q.remoteCtx)
+		c = n.Everywhere(q.ctx, q.remoteCtx, q.name.Datacenter == labelAll).Choose(q.remoteCtx)
+	} else {
+		c = n.Route(q.ctx, q.remoteCtx).Choose(q.remoteCtx)
 	}
-	return n.Route(q.ctx, q.remoteCtx).Choose(q.remoteCtx)
+	return c, n.HasFound()
 }
 
 // pin adjusts n so that a query for one service ID never resolves to a different instance. It disables the service's resolver,

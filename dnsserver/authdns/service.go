@@ -17,7 +17,8 @@ import (
 
 // service answers queries for the name of a service, with or without a tag.
 func (q *query) service() Reply {
-	c := q.choose()
+	c, exists := q.choose()
+	q.found(exists)
 	q.choice, q.stale = c, q.stale || c.Stale
 	switch {
 	case c.Err != nil:
@@ -58,7 +59,8 @@ func (q *query) noInstances() Reply {
 	all.name.Tag, all.name.ID, all.name.Port = "", "", 0
 	scheme, rest, _ := strings.Cut(q.name.Tag, ".")
 	var untagged []*catalog.Instance
-	for _, t := range all.choose().Targets {
+	c, _ := all.choose()
+	for _, t := range c.Targets {
 		untagged = append(untagged, t.Instances...)
 		for _, o := range t.Others {
 			if o.Health == steer.Healthy {

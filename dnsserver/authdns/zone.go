@@ -13,6 +13,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/clientnet"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/lookups"
 	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/view"
@@ -139,6 +140,9 @@ type Reply struct {
 	// answer.
 	Ownless bool
 
+	// Hits says which names the query has used. Only prepared queries and failures have a second one.
+	Hits [2]lookups.Hit
+
 	Origins *Origins // set only if Options.Unbounded is true
 }
 
@@ -180,7 +184,7 @@ func (z *Zone) run(ctx context.Context, q *query) Reply {
 	r.Scoped, r.Origins, r.Own, r.Ownless = q.scoped, q.origins, q.own, q.ownless
 	r.Authoritative = q.own == nil || !q.own.Referral // set on failures too, since the name is in this server's zone
 	r.Stale, r.Limited, r.Choice = q.stale, q.limit > 0, q.choice
-	r.NeedsAll = q.whole || r.Stored()
+	r.NeedsAll, r.Hits = q.whole || r.Stored(), q.hitsOf(&r)
 	r.Sticky, r.ByLocality, r.Until, r.Draw, r.Source = q.sticky, q.byLocality, q.choice.Until, q.draw, q.source
 	return r
 }
@@ -216,6 +220,7 @@ type query struct {
 	draw                      *Draw
 	source                    string
 	origins                   *Origins
+	hits                      [2]lookups.Hit
 
 	own       *Own
 	ownless   bool

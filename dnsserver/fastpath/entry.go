@@ -21,6 +21,7 @@ type Dependency struct {
 type Validity struct {
 	Dependencies []Dependency
 	Expires      time.Duration // when the answer must be packed again, on a clock of the caller's choice
+	Row          uint32        // where the caller records the lookups of the answer
 }
 
 // Entry is a query with its packed answer. It is immutable.
@@ -33,6 +34,7 @@ type Entry struct {
 	size    uint32 // size of the whole block in bytes
 	keyAt   uint16 // offset of the key, which follows the dependencies
 	keyLen  uint16
+	row     uint32
 }
 
 const (
@@ -53,7 +55,7 @@ func newEntry(hash uint64, key, answer []byte, m Validity) (*Entry, error) {
 	}
 	block := make([]uint64, (size+word-1)/word) // pointer-free and suitably aligned for Entry
 	e := (*Entry)(unsafe.Pointer(unsafe.SliceData(block)))
-	*e = Entry{hash: hash, expires: m.Expires, size: uint32(size), keyAt: uint16(keyAt), keyLen: uint16(len(key))}
+	*e = Entry{hash: hash, expires: m.Expires, size: uint32(size), keyAt: uint16(keyAt), keyLen: uint16(len(key)), row: m.Row}
 	copy(e.Dependencies(), m.Dependencies)
 	copy(e.key(), key)
 	copy(e.Answer(), answer)
@@ -76,6 +78,9 @@ func (e *Entry) Dependencies() []Dependency {
 
 // Expires returns when the answer must be packed again, on the clock of Validity.Expires.
 func (e *Entry) Expires() time.Duration { return e.expires }
+
+// Row returns Validity.Row.
+func (e *Entry) Row() uint32 { return e.row }
 
 func (e *Entry) matches(hash uint64, key []byte) bool {
 	return e.hash == hash && int(e.keyLen) == len(key) && bytes.Equal(e.key(), key)

@@ -224,7 +224,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	case e != nil && gone(a, err):
 		c.empty(r.key, a, err)
 	case err == nil && c.revives(r.key, &a):
-		r.result = authdns.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true, Parent: a.Parent}
+		r.result = authdns.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true, Parent: a.Parent, Executed: a.Executed}
 	case err == nil && !gone(a, err) && c.mayStore(r, &a):
 		// Empty results are not cached: query templates match arbitrary names, which would fill the cache.
 		e = c.set(r.key, a)

@@ -120,6 +120,7 @@ func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 	}
 	a.Candidates, a.Lagging = out.Candidates, out.Failovers == 0 && out.LastContact > steer.StaleAfter
 	a.Parent, a.Applied, a.Remote, a.Leads = out.Parent, out.Applied, out.Remote, out.Leads
+	a.Executed = out.Executed
 	a.TTL, a.HasTTL = out.DNS.Duration()
 	return a, nil
 }

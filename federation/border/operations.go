@@ -54,7 +54,7 @@ func classOf(operation string) class {
 		rpc.SessionCreate.Name, rpc.SessionDestroy.Name, rpc.SessionRenew.Name, rpc.SessionGet.Name, rpc.SessionList.Name,
 		rpc.QueryApply.Name, rpc.QueryGet.Name, rpc.QueryList.Name, rpc.QueryExplain.Name,
 		rpc.DrainPreview.Name, rpc.DrainStart.Name, rpc.DrainCancel.Name, rpc.DrainList.Name, rpc.DrainArrival.Name,
-		rpc.InquireDatacenter.Name,
+		rpc.InquireDatacenter.Name, rpc.LookupsSite.Name, rpc.LookupsAsk.Name,
 		rpc.RevisionList.Name, rpc.RevisionGet.Name, rpc.RevisionUndo.Name,
 		rpc.ConfigGet.Name, rpc.IntentionGet.Name, rpc.IntentionList.Name, rpc.IntentionCheck.Name, rpc.ZoneRecords.Name,
 		rpc.ZoneUnanswered.Name,
@@ -87,7 +87,7 @@ func classOf(operation string) class {
 		// Agents use these operations among themselves.
 	case rpc.CatalogSync.Name, rpc.ExternalTake.Name, rpc.ExternalReport.Name, rpc.PoolPing.Name, rpc.PoolConnected.Name,
 		rpc.ACLBlockDigests.Name, rpc.RaftPledge.Name, rpc.RaftDemote.Name, rpc.RaftLeave.Name, rpc.RaftSum.Name,
-		rpc.RaftHistory.Name, rpc.EnrolAdmit.Name, rpc.InquireServer.Name, rpc.MaintenanceArrival.Name:
+		rpc.RaftHistory.Name, rpc.EnrolAdmit.Name, rpc.InquireServer.Name, rpc.MaintenanceArrival.Name, rpc.LookupsReport.Name:
 		return closed
 	}
 	return unlisted

@@ -240,6 +240,7 @@ func loaders() map[string][2]struct {
 		"config":      {{"entries", entries}, {"entry", entry}},
 		"events":      {{"events", events}, {}},
 		"drains":      {{"drains", drains}, {}},
+		"lookups":     {{"lookups", whoAsks}, {}},
 		"machines":    {{"machines", machines}, {"machines", machines}},
 		"datacenters": {{"datacenters", datacenters}, {"datacenter", datacenter}},
 		"servers":     {{"servers", servers}, {}},

@@ -41,3 +41,22 @@ type Target struct {
 	Subset     string // "" means the target's default subset
 	Datacenter string // "" means the same datacenter
 }
+
+// Targets returns the destinations of the redirect, the resolver's failover and the split. r may be nil.
+func (r *Resolver) Targets() (all []Target) {
+	if r == nil {
+		return nil
+	}
+	if r.Redirect != nil {
+		all = append(all, *r.Redirect)
+	}
+	for _, targets := range r.Failover {
+		all = append(all, targets...)
+	}
+	if r.Policy != nil {
+		for _, leg := range r.Policy.Split {
+			all = append(all, leg.To)
+		}
+	}
+	return all
+}

@@ -1,12 +1,15 @@
 package history
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 )
 
@@ -23,6 +26,7 @@ type Comparison struct {
 type Difference struct {
 	Field         string
 	Before, After []string `json:",omitempty"`
+	Owner         string   `json:",omitempty"` // of a record set
 }
 
 // Compare returns the differences between two versions of e's object.
@@ -49,7 +53,8 @@ func Compare(e Entry, before, after Version) Comparison {
 			c.Omitted++
 			continue
 		}
-		c.Differences = append(c.Differences, Difference{key, lines(sets[key][0]), lines(sets[key][1])})
+		before, after := sets[key][0], sets[key][1]
+		c.Differences = append(c.Differences, Difference{key, lines(before), lines(after), dnszone.Display(cmp.Or(before, after).Name)})
 	}
 	return c
 }
@@ -75,7 +80,7 @@ func fieldDifferences(before, after Version) []Difference {
 	slices.Sort(names)
 	all := []Difference{}
 	for _, name := range slices.Compact(names) {
-		d := Difference{name, linesOf(old[name]), linesOf(now[name])}
+		d := Difference{Field: name, Before: linesOf(old[name]), After: linesOf(now[name])}
 		if name != "CreateIndex" && name != "ModifyIndex" && !slices.Equal(d.Before, d.After) {
 			all = append(all, d)
 		}
@@ -100,4 +105,27 @@ func linesOf(value json.RawMessage) (lines []string) {
 		lines = []string{string(value)}
 	}
 	return lines
+}
+
+// Names returns the names whose answers the change may concern, as "consul lookups" accepts them.
+func (c *Comparison) Names() []string {
+	switch {
+	case c.Kind == Record, c.Kind == Zone:
+		return Owners(c.Differences)
+	case c.Kind == Query:
+		return []string{cmp.Or(c.Name, c.Object) + ".query"}
+	case c.Kind == Config && c.Name != catalog.AllServices && (c.Object == configentry.KindServiceResolver || c.Object == configentry.KindTrafficPolicy):
+		return []string{c.Name}
+	}
+	return nil
+}
+
+// Owners returns the names of the record sets among some differences.
+func Owners(differences []Difference) (names []string) {
+	for _, d := range differences {
+		if d.Owner != "" && !slices.Contains(names, d.Owner) {
+			names = append(names, d.Owner)
+		}
+	}
+	return names
 }

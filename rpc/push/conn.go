@@ -89,7 +89,7 @@ func (c *conn) run() error {
 	c.beat.Store(true)
 	c.server.writers.done(c, true)
 	for {
-		data, err := readFrame(c.in, maxAsk)
+		data, err := readFrame(c.in, c.frameLimit())
 		if err != nil {
 			return err
 		}

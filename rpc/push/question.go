@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -26,6 +27,8 @@ const (
 	// questionWindow limits the agents whose answers to one question are outstanding. Thousands of answers at once would delay
 	// the heartbeats, and the agents would mark their names stale.
 	questionWindow = 256
+	// maxAnswer has room for all lookups of an agent.
+	maxAnswer = 2 << 20
 )
 
 type numbered[T any] struct {
@@ -48,6 +51,7 @@ type reply struct {
 // questions is the state of the questions on one connection.
 type questions struct {
 	offered bool
+	owed    atomic.Int64 // questions that were sent and not answered, also late ones
 
 	mu     sync.Mutex
 	shown  bool        // a Pong has shown node:write
@@ -154,6 +158,7 @@ func (qs *questions) appendUnsent(b []byte) []byte {
 	for _, q := range qs.unsent {
 		b = append(b, q.frames...)
 	}
+	qs.owed.Add(int64(len(qs.unsent)))
 	qs.unsent = nil
 	return b
 }
@@ -184,11 +189,21 @@ func (c *conn) endQuestions(why inquiry.Cause) {
 	qs.open, qs.unsent = nil, nil
 }
 
+// frameLimit waits for the next frame, and returns its size limit. Only an agent that owes an answer may send a large one.
+func (c *conn) frameLimit() int {
+	_, _ = c.in.Peek(1) // the read of the frame reports an error
+	if c.questions.owed.Load() > 0 {
+		return maxAnswer
+	}
+	return maxAsk
+}
+
 // receiveAnswer passes an answer to its question. It ignores a late one.
 func (c *conn) receiveAnswer(data []byte) error {
 	if !c.pings.shown {
 		return fault.Newf(fault.Invalid, "an agent answered a question that was not sent")
 	}
+	c.questions.owed.Add(-1)
 	var a numbered[rpc.Answer]
 	if err := c.server.codec.Decode(data, &a); err != nil {
 		return fault.Newf(fault.Invalid, "could not decode an agent's answer to a question: %w", err)

@@ -83,31 +83,13 @@ func (r *Resolver) Dependents(services []string) map[string]bool {
 			if all && e.Name != catalog.AllServices {
 				start = append(start, catalog.Fold(e.Name))
 			}
-			for _, t := range targetsOf(r.state.Rules(e.Name)) {
+			for _, t := range r.state.Rules(e.Name).Targets() {
 				to := catalog.Fold(t.Service)
 				sources[to] = append(sources[to], catalog.Fold(e.Name))
 			}
 		}
 	}
 	return reach(start, sources)
-}
-
-func targetsOf(rules *catalog.Resolver) (all []catalog.Target) {
-	if rules == nil {
-		return nil
-	}
-	if rules.Redirect != nil {
-		all = append(all, *rules.Redirect)
-	}
-	for _, targets := range rules.Failover {
-		all = append(all, targets...)
-	}
-	if rules.Policy != nil {
-		for _, leg := range rules.Policy.Split {
-			all = append(all, leg.To)
-		}
-	}
-	return all
 }
 
 // collectRecords adds the scope's names in DNS zones, and the names whose ALIAS or CNAME leads into the scope.

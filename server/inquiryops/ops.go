@@ -77,19 +77,28 @@ func (s *Ops) askDatacenter(ctx context.Context, in *rpc.InquiryRequest) Outcome
 	if in.Datacenter == s.Config.Datacenter {
 		return Outcome{InquiryReply: s.askMembers(ctx, in)}
 	}
-	if s.InBranch() {
-		return Outcome{Cause: inquiry.FromBranch}
-	}
-	out, err := rpc.Call(ctx, s.Remote, rpc.InquireDatacenter, in)
-	switch empty := in.Question.NewTally(); {
-	case errors.Is(err, fault.NotFound):
-		return Outcome{Cause: inquiry.OldDatacenter}
-	case errors.Is(err, fault.Denied):
-		return Outcome{Cause: inquiry.Refuses}
-	case err != nil, !empty.Merge(out.Tally):
+	out, cause := CallRemote(ctx, s.Backend, rpc.InquireDatacenter, in)
+	if empty := in.Question.NewTally(); cause == "" && !empty.Merge(out.Tally) {
 		return Outcome{Cause: inquiry.Silent}
 	}
-	return Outcome{InquiryReply: out}
+	return Outcome{out, cause}
+}
+
+// CallRemote calls another datacenter for an inquiry. It returns either the reply, or why there is none.
+func CallRemote[Req, Resp any](ctx context.Context, b *backend.Backend, m rpc.Method[Req, Resp], in *Req) (*Resp, inquiry.Cause) {
+	if b.InBranch() {
+		return nil, inquiry.FromBranch
+	}
+	switch out, err := rpc.Call(ctx, b.Remote, m, in); {
+	case errors.Is(err, fault.NotFound):
+		return nil, inquiry.OldDatacenter
+	case errors.Is(err, fault.Denied):
+		return nil, inquiry.Refuses
+	case err != nil:
+		return nil, inquiry.Silent
+	default:
+		return out, ""
+	}
 }
 
 // serveRemote serves rpc.InquireDatacenter.
@@ -106,6 +115,9 @@ func (s *Ops) serveRemote(ctx context.Context, in *rpc.InquiryRequest) (*rpc.Inq
 	}
 	if !v.Under(acl.Node, "", acl.Read) {
 		return nil, acl.ErrMissingPermission("Permission denied: the token lacks permission 'node:read' on all nodes, so it cannot ask the agents")
+	}
+	if in.Question.Lookups != nil {
+		return nil, acl.ErrMissingPermission("Permission denied: lookups need further rights, and are read with %s", rpc.LookupsAsk.Name)
 	}
 	if s.OfLocalMachine(in.Token) {
 		return nil, acl.ErrMissingPermission("Permission denied: only a leader asks the agents, and it does not use a machine's local token")

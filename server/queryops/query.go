@@ -12,6 +12,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/lookups"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -198,6 +199,15 @@ func (s *Ops) explain(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	return out, err
 }
 
+// hasService reports whether the service of an executed query exists, even without a healthy instance.
+func (s *Ops) hasService(q *query.Query, out *rpc.QueryExecuteReply, found *steer.Candidates) bool {
+	if len(out.Instances) > 0 || slices.ContainsFunc(found.Sites, func(site steer.Site) bool { return len(site.Failing) > 0 }) {
+		return true
+	}
+	_, registered := s.Store.State().CatalogService(nil, q.Service.Service, q.Service.Connect)
+	return len(registered) > 0
+}
+
 // execute returns the query's matching instances in the local datacenter or, if there are none,
 // in the first failover datacenter that has any.
 func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.QueryExecuteReply, error) {
@@ -267,6 +277,7 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	if err := s.failOver(ctx, q, &own, out, &found); err != nil {
 		return nil, err
 	}
+	out.Executed = lookups.Execution{Label: lookups.QueryLabel(q), Varying: q.IsTemplate() && s.hasService(q, out, &found)}
 	out.Instances = query.Limited(out.Instances, in.Limit)
 	if in.Brief {
 		out.Instances = query.Brief(out.Instances)

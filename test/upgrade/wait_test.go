@@ -10,7 +10,8 @@ import (
 	"consul.internal/test/lab"
 )
 
-// TestRollingUpgradeWait checks that agents of the former release are named, and that no wait begins at one.
+// TestRollingUpgradeWait checks that agents of the former release are named, by a wait and by "consul lookups", and that
+// neither begins at such an agent.
 func TestRollingUpgradeWait(t *testing.T) {
 	former, newer := formerBinary(t), harness.Binary(t)
 	leader := lab.Spawn(t, newer, harness.Loopback(t), t.TempDir())
@@ -24,18 +25,21 @@ func TestRollingUpgradeWait(t *testing.T) {
 	awaitText(t, leader.Agent, "/v1/status/leader?dc=dc2", far.Addr)
 	awaitText(t, leader.Agent, "/v1/catalog/nodes", `"client"`)
 
-	drain := func(at *harness.Agent, dc string, exit int, texts ...string) {
+	run := func(at *harness.Agent, line string, exit int, texts ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), newer, "drain", "-http-addr="+at.Addr+":8500", "-datacenter="+dc, "-node=client", "-for=1h", "-wait")
+		cmd := exec.CommandContext(t.Context(), newer, append(strings.Fields(line), "-http-addr="+at.Addr+":8500")...)
 		out, _ := cmd.CombinedOutput() // the exit code is checked
 		words := strings.Join(strings.Fields(string(out)), " ")
 		if got := cmd.ProcessState.ExitCode(); got != exit || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(words, text) }) {
 			t.Errorf("%v: got the exit code %d, want %d and %q in:\n%s", cmd.Args, got, exit, texts, out)
 		}
 	}
-	drain(client, "dc1", 1, "nothing was changed", "the agent runs a release before 0.7.0")
-	drain(leader.Agent, "dc2", 1, "nothing was changed", "a server of datacenter dc2")
+	run(client, "lookups consul", 1, "the agent runs a release before 0.7.0")
+	run(leader.Agent, "lookups consul", 4, "client, follower (dc1) each runs a release before", "dc2 a server there")
+	const drain = "drain -node=client -for=1h -wait -datacenter="
+	run(client, drain+"dc1", 1, "nothing was changed", "the agent runs a release before 0.7.0")
+	run(leader.Agent, drain+"dc2", 1, "nothing was changed", "a server of datacenter dc2")
 	awaitText(t, leader.Agent, "/v1/drains", "[]")
 	awaitText(t, far.Agent, "/v1/drains", "[]")
-	drain(leader.Agent, "dc1", 4, "1 of 3 agents", "client (dc1) runs a release before", "follower (dc1) runs a release before", "dc2 a server there")
+	run(leader.Agent, drain+"dc1", 4, "1 of 3 agents", "client (dc1) runs a release before", "follower (dc1) runs a release before", "dc2 a server there")
 }

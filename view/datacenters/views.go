@@ -19,6 +19,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/lookups"
 	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/view"
@@ -47,6 +48,7 @@ type Own interface {
 	State(ctx context.Context, datacenter string) (view.State, error)
 	Below(ctx context.Context, datacenter, name string) bool
 	ServiceNames() (view.Names, error)
+	Presence(name string) lookups.Presence
 	Zones(ctx context.Context) *dnszone.List
 	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }

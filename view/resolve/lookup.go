@@ -132,6 +132,9 @@ func (n *Name) service(ctx context.Context, datacenter, name string) (*view.Serv
 	if svc != nil && len(svc.Instances) == 0 && svc.Rules != nil && svc.Rules.Ended(n.Now) {
 		svc = nil
 	}
+	if svc != nil {
+		atomic.StoreInt32(&n.found, 1)
+	}
 	return svc, st, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/future"
@@ -31,6 +32,8 @@ type Name struct {
 	// left is 1 once a lookup has gone to a remote datacenter. It is accessed atomically, but is not an atomic.Bool because an
 	// unused Name may be copied.
 	left int32
+	// found is like left, and is 1 once a lookup has returned a service.
+	found int32
 	// versions belongs to the latest Route.
 	versions *versions
 
@@ -47,6 +50,9 @@ type Name struct {
 	OneHop      bool // after a redirect to another datacenter, ignore further redirects and that resolver's failover
 	Direct      bool // ignore redirects, splits, and the failover targets of other services
 }
+
+// HasFound reports whether any service on the way exists.
+func (n *Name) HasFound() bool { return atomic.LoadInt32(&n.found) == 1 }
 
 // maxFailovers limits the datacenters in a traffic policy's failover. Further datacenters are ignored.
 const maxFailovers = 32

@@ -13,7 +13,7 @@ import (
 var tasks = []struct{ title, commands, note string }{
 	{title: "Set up machines", commands: "init invite enroll machines allow resolver migrate"},
 	{title: "Find problems", commands: "status doctor explain history undo members monitor info rtt debug"},
-	{title: "Manage names and traffic", commands: "services catalog dns config query connect intention"},
+	{title: "Manage names and traffic", commands: "services catalog dns config query lookups connect intention"},
 	{title: "Take out of service", commands: "maint drain leave force-leave revoke",
 		note: "maint lasts until you end it, and drain for a set time. leave stops a running agent, and\n" +
 			"force-leave removes a dead one. Both may return, but after revoke a machine is locked out."},

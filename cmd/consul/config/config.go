@@ -73,7 +73,7 @@ for "-", from standard input.
 	cas := c.Flags.Bool("cas", false, "Write only if the entry was last written at -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "Expected ModifyIndex for -cas; 0: write only if the entry does not exist.")
 	c.Requires("modify-index", "cas")
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	c.Do = func(args []string) error {
 		if len(args) != 1 {
 			return command.Failure("Must provide exactly one positional argument to specify the config entry to write")
@@ -207,7 +207,7 @@ Deleting an entry that does not exist is not an error.
 	file := c.Flags.String("filename", "", "File with the definition of the config entry, instead of -kind and -name.")
 	cas := c.Flags.Bool("cas", false, "Delete only if the entry was last written at -modify-index.")
 	index := c.Flags.Uint64("modify-index", 0, "Expected ModifyIndex for -cas.")
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	c.Narrowing("kind", "name", "filename", "modify-index", "datacenter")
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {

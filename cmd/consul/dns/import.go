@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/dryrun"
+	"consul.internal/cmd/consul/lookups"
 	"consul.internal/internal/hclconf"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/dnszone/zonefile"
@@ -34,6 +35,7 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 	yes := c.Flags.Bool("yes", false, "Do not ask.")
 	dry := c.Flags.Bool("dry-run", false, "Show the whole difference, have the leader check it, and change nothing.")
 	merge := c.Flags.Bool("merge", false, "Keep the records of all names and types that the file lacks.")
+	users := lookups.NewFlag(c)
 	var format zonefile.Format
 	c.Flags.Func("format", "Format of the file: zone or hosts. Default: the first entry decides.", func(text string) error {
 		if format = zonefile.Format(text); format != zonefile.Zone && format != zonefile.Hosts {
@@ -62,6 +64,7 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 		}
 		name := dnszone.Display(f.Zone)
 		showPlan(c, f.Zone, plan, index == 0, *dry)
+		users.Show("", replacedNames(plan))
 		dryrun.Warn(c, importRisks(f.Zone, index == 0, have, plan))
 		switch {
 		case len(plan.Differences) == 0:
@@ -86,6 +89,17 @@ It needs dns_zone:write. It creates a zone that does not exist, which needs oper
 		}
 		return err
 	})
+}
+
+// replacedNames returns the names whose records an import changes or deletes.
+func replacedNames(plan *zonefile.Plan) (names []string) {
+	for _, d := range plan.Differences {
+		if d.Old != nil {
+			names = append(names, dnszone.Display(d.Old.Name))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // importRisks returns the reasons why an import is a large change. A record whose data is replaced does not count as deleted.

@@ -59,7 +59,7 @@ func changeCommand(verb dnszone.Verb, c *command.Command) *command.Command {
 	c.Flags.StringVar(&step.Datacenter, "only-in", "", "The only datacenter that has these records. They replace the general ones there.")
 	cas := c.Flags.String("cas", "",
 		`Write only if the records have this index, which "consul dns record list" shows. 0 means that there must be none.`)
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	c.Narrowing("only-in", "cas")
 	c.NonEmpty("only-in", "ttl", "cas")
 	return withAgent(c, "changing the records", least, -1, func(a agent, args []string) error {

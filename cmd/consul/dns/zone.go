@@ -66,7 +66,7 @@ the first transfer. If that fails, the zone stays, and the exit code is 1.
 
     $ consul dns zone create -primary=10.0.0.5 -key-file=xfer.key corp.example`).WithClient(false)
 	apply, source := settingFlags(c), sourceFlags(c)
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	return withAgent(c, "creating the DNS zone", 1, 1, func(a agent, args []string) error {
 		zone, err := parseZone(args[0])
 		if err != nil {
@@ -117,7 +117,7 @@ a setting. It needs operator:write, and dns_zone:read for the zone.
     $ consul dns zone update -allow-transfer=10.0.0.53 -notify=10.0.0.53 corp.example
     $ consul dns zone update -fall-through=false -notify= corp.example`).WithClient(false)
 	apply, source := settingFlags(c), sourceFlags(c)
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	return withAgent(c, "updating the DNS zone", 1, 1, func(a agent, args []string) error {
 		if !apply(new(dnszone.Settings)) && !source.given() {
 			return errors.New("no setting is given: \"consul dns zone update -help\" lists them")
@@ -189,7 +189,7 @@ func zoneDeleteCommand(a *command.App) *command.Command {
 	c := a.New("consul dns zone delete [options] ZONE", "Deletes a DNS zone with its records",
 		`Deletes a DNS zone with its records and TSIG keys. Its names then go to the recursors. The
 command asks first if the zone has records. It needs operator:write.`).WithClient(false)
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	return withAgent(c, "deleting the DNS zone", 1, 1, func(a agent, args []string) error {
 		zone, err := parseZone(args[0])
 		if err != nil {

@@ -117,7 +117,7 @@ func cancelCommand(a *command.App) *command.Command {
 		`Ends a drain, so that its instances return to the answers. The beginning of the ID is
 enough if it is unique. It needs operator:write.`).WithClient(true)
 	c.Flags.Lookup("datacenter").Usage = "Datacenter of the drain. Default: all are searched."
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	c.Narrowing("datacenter")
 	c.Do = func(args []string) error {
 		if len(args) != 1 || args[0] == "" {

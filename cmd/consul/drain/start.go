@@ -12,8 +12,10 @@ import (
 
 	"consul.internal/cmd/consul/await"
 	"consul.internal/cmd/consul/command"
+	lookupscmd "consul.internal/cmd/consul/lookups"
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
+	"consul.internal/model/lookups"
 )
 
 // order is the body of PUT /v1/drain.
@@ -28,6 +30,7 @@ type result struct {
 	Preview *catalog.DrainPreview `json:",omitempty"`
 	Drain   *catalog.Drain        `json:",omitempty"`
 	Arrival *arrival.Report       `json:",omitempty"`
+	Lookups *lookups.Report       `json:",omitempty"`
 }
 
 func startCommand(a *command.App) *command.Command {
@@ -58,7 +61,7 @@ With -wait, the exit code says whether the drain has arrived.
 	c.Flags.StringVar(&o.Reason, "reason", "", "Text that \"consul drain list\" shows.")
 	dry := c.Flags.Bool("dry-run", false, "Show the effects and start nothing.")
 	yes := c.Flags.Bool("yes", false, "Do not ask before a drain that takes no instance out.")
-	waiter, asJSON := await.NewOptional(c), c.JSONFormat()
+	waiter, users, asJSON := await.NewOptional(c), lookupscmd.NewFlag(c), c.JSONFormat()
 	c.Exclusive("node", "zone")
 	c.Exclusive("node", "node-meta")
 	c.Narrowing("zone", "node", "datacenter", "service", "for")
@@ -79,8 +82,9 @@ With -wait, the exit code says whether the drain has arrived.
 		warnOfStranded(c, &preview)
 		switch {
 		case *dry && *asJSON:
-			return c.JSON(result{Preview: &preview}, "    ")
+			return c.JSON(result{Preview: &preview, Lookups: users.Ask(preview.Datacenter, namesIn(&preview))}, "    ")
 		case *dry:
+			users.Show(preview.Datacenter, namesIn(&preview))
 			c.Say("This was a dry run. No drain was started.")
 			return nil
 		case preview.Affected == 0 && !*yes && c.Interactive() && !c.Confirm("The drain takes no healthy instance out. Start it anyway?"):
@@ -148,6 +152,13 @@ func showPreview(c *command.Command, d *catalog.Drain, p *catalog.DrainPreview) 
 	if p.Unknown > 0 {
 		c.Say("Unknown: %s, whose targets could not be looked up. \"consul explain\" shows them.", services(p.Unknown))
 	}
+}
+
+func namesIn(p *catalog.DrainPreview) (names []string) {
+	for _, e := range p.Services {
+		names = append(names, e.Service)
+	}
+	return names
 }
 
 func warnOfStranded(c *command.Command, p *catalog.DrainPreview) {

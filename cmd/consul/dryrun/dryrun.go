@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/lookups"
 	"consul.internal/model/preview"
 	"github.com/hashicorp/consul/api"
 )
@@ -28,12 +29,20 @@ const (
 type Gate struct {
 	c        *command.Command
 	Dry, Yes bool
+	lookups  *lookups.Flag // nil unless the change concerns names
 }
 
 // New registers -dry-run and -yes.
 func New(c *command.Command) *Gate {
 	g := NeverAsking(c)
 	c.Flags.BoolVar(&g.Yes, "yes", false, "Do not ask before a large change.")
+	return g
+}
+
+// ForNames is like New for a change of DNS answers. It also registers -lookups.
+func ForNames(c *command.Command) *Gate {
+	g := New(c)
+	g.lookups = lookups.NewFlag(c)
 	return g
 }
 
@@ -112,17 +121,30 @@ func (g *Gate) Preview(client *api.Raw, opts *api.WriteOptions, change preview.C
 		}
 		return change.EvidentRisks(), nil
 	case g.Dry:
-		g.show(&e, change.Intention == nil)
+		g.show(&e, &change)
 	}
 	return append(emptied(&e), e.Risks...), nil
 }
 
-func (g *Gate) show(e *preview.Effect, inDNS bool) {
-	if inDNS && (e.Changed > 0 || len(e.Risks) == 0) { // a risk may concern names that the preview cannot list
+func (g *Gate) show(e *preview.Effect, change *preview.Change) {
+	if change.Intention == nil && (e.Changed > 0 || len(e.Risks) == 0) { // a risk may concern names that the preview cannot list
 		g.c.Say("%s would answer differently in %s.", count(e.Changed), e.Datacenter)
 	}
+	var names []string
 	for _, n := range e.Names {
+		names = append(names, n.Name)
+	}
+	datacenter := e.Datacenter
+	if change.Entry != nil || change.Zone != nil { // these are replicated
+		datacenter = ""
+	}
+	asked := g.lookups.Ask(datacenter, names)
+	defer g.lookups.End(asked)
+	for i, n := range e.Names {
 		g.c.Say("%s\n  now:   %s\n  then:  %s", n.Name, n.Before, n.After)
+		if asked != nil && i < len(asked.Names) {
+			g.c.Say("  asked: %s", asked.Line(asked.Names[i]))
+		}
 	}
 	if more := e.Changed - len(e.Names); more > 0 {
 		g.c.Say("Not shown: %s, because the list is limited or the token lacks the right to read.", count(more))

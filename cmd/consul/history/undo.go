@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/cmd/consul/lookups"
 	"consul.internal/model/history"
 )
 
@@ -15,6 +16,7 @@ const undoHeading = "The undo removes (-) and adds (+):"
 
 // undoOptions holds the flags that both forms of the command have.
 type undoOptions struct {
+	users               *lookups.Flag
 	datacenter          string
 	dryRun, yes, asJSON bool
 }
@@ -39,6 +41,8 @@ somebody else has changed since. Choosing another author than yourself needs acl
 	c.Flags.BoolVar(&o.dryRun, "dry-run", false, "Show the effect and change nothing.")
 	c.Flags.BoolVar(&o.yes, "yes", false, "Do not ask.")
 	s.register(c)
+	o.users = lookups.NewFlag(c)
+	c.Exclusive("lookups", "format")
 	asJSON := c.JSONFormat()
 	c.Narrowing("zone", "token-id", "tsig-key", "since", "datacenter")
 	c.NonEmpty("token-id", "tsig-key", "datacenter")
@@ -84,6 +88,7 @@ func undoOne(c *command.Command, text string, o undoOptions) error {
 	case o.asJSON:
 		err = c.JSON(effect, "  ")
 	case o.dryRun:
+		o.users.Show("", effect.Names())
 		c.Say("This was a dry run. Nothing was changed.")
 	default:
 		c.Say("Change %s is undone.", id)

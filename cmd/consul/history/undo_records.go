@@ -83,6 +83,7 @@ func undoRecords(c *command.Command, s *selection, o undoOptions) error {
 	case o.asJSON:
 		return c.JSON(done, "  ")
 	case o.dryRun:
+		o.users.Show("", history.Owners(preview.Differences))
 		c.Say("This was a dry run. Nothing was changed.")
 	case !writes:
 		c.Say("Nothing was changed.")

@@ -56,7 +56,7 @@ func queryCreateCommand(a *command.App) *command.Command {
 or, for "-", from standard input.
 
     $ echo '{"Name": "web", "Service": {"Service": "web"}}' | consul query create -`)
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	return queryAction(c, 1, "creating the query", func(client *api.Client, args []string) error {
 		def, err := loadQuery(c, args[0])
 		if err != nil {
@@ -78,7 +78,7 @@ func queryUpdateCommand(a *command.App) *command.Command {
 	c := a.New("consul query update [options] NAME_OR_ID FILE", "Replaces a prepared query",
 		"Replaces the whole definition of a prepared query; FILE is as for create. "+
 			"The query\nkeeps its ID, and its name unless the definition has one.")
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	return queryAction(c, 2, "updating the query", func(client *api.Client, args []string) error {
 		def, err := loadQuery(c, args[1])
 		if err != nil {
@@ -101,7 +101,7 @@ func queryUpdateCommand(a *command.App) *command.Command {
 
 func queryDeleteCommand(a *command.App) *command.Command {
 	c := a.New("consul query delete [options] NAME_OR_ID", "Deletes a prepared query", "Deletes a prepared query.")
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	c.Narrowing("datacenter")
 	return queryAction(c, 1, "deleting the query", func(client *api.Client, args []string) error {
 		q, err := findQuery(c, client, args[0])

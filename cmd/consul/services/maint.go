@@ -38,7 +38,7 @@ With -enable -wait, the exit code says whether the maintenance has arrived.
 	c.Exclusive("format", "disable")
 	reason := c.Flags.String("reason", "", "Reason, which appears in the notes of the maintenance check. Only with -enable.")
 	service := c.Flags.String("service", "", "ID of a service of this agent, instead of the node.")
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	c.Requires("dry-run", "enable", "disable")
 	waiter := await.NewOptional(c)
 	c.Requires("wait", "enable")

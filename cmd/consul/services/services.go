@@ -173,7 +173,7 @@ func servicesDeregisterCommand(a *command.App) *command.Command {
 		"Deregisters the service with the given ID, or the services in definition files, from the\nagent.").WithClient(false)
 	id := c.Flags.String("id", "", "ID of the service.")
 	external := c.Flags.Bool("external", false, "Deregister services that were registered with -external, and their nodes.")
-	gate := dryrun.New(c)
+	gate := dryrun.ForNames(c)
 	c.Narrowing("id")
 	c.Do = func(args []string) error {
 		type target struct{ id, name string }

@@ -1,0 +1,215 @@
+package lookupops
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"consul.internal/model/catalog"
+	"consul.internal/model/configentry"
+	"consul.internal/model/definition"
+	"consul.internal/model/lookups"
+	"consul.internal/model/query"
+)
+
+// site builds the lookups.Site of this datacenter.
+type site struct {
+	*names
+	out   lookups.Site
+	links map[lookups.Link]bool
+}
+
+// describe leaves out the links of the zones with the given fingerprints.
+func (n *names) describe(period time.Duration, knownZones []uint64) *lookups.Site {
+	s := &site{names: n, links: map[lookups.Link]bool{}}
+	s.addCatalog()
+	s.addRules()
+	s.addQueries()
+	for _, z := range n.zones {
+		s.addZone(z, slices.Contains(knownZones, z.Sum()))
+	}
+	s.addHistory(time.Now().Add(-period))
+	s.out.Links = slices.Collect(maps.Keys(s.links))
+	return &s.out
+}
+
+func (s *site) own(kind lookups.Kind, label string) lookups.Name {
+	return lookups.NameOf(kind, s.datacenter, label)
+}
+
+func (s *site) addName(n lookups.Name, readable bool) {
+	if readable {
+		s.out.Names = append(s.out.Names, n.In(""))
+	} else if n.Kind != lookups.Node {
+		s.out.Hidden = true
+	}
+}
+
+// add adds a link. If the token may not read its origin, it learns only that there is one.
+func (s *site) add(l lookups.Link, readable bool) {
+	if !readable {
+		l = lookups.Link{To: l.To, Doubt: lookups.Hidden, Note: s.datacenter}
+	}
+	if l.From != l.To && (readable || s.need(l.To) == nil) {
+		s.links[l] = true
+	}
+}
+
+func (s *site) addCatalog() {
+	_, nodes := s.state.Nodes(nil)
+	for _, node := range nodes {
+		name := s.own(lookups.Node, node.Name)
+		s.addName(name, s.v.Node(node))
+		s.addHosts(name, s.v.Node(node), addressesOf(node))
+	}
+	_, services := s.state.Services(nil)
+	for _, service := range slices.AppendSeq(s.state.KeptNames(), maps.Keys(services)) {
+		name, readable := s.own(lookups.Service, service), s.v.QuotesService(service)
+		s.addName(name, readable)
+		_, instances := s.state.CatalogService(nil, service, false)
+		for _, i := range instances {
+			addresses := append(addressesOf(i.Node), i.Service.Address)
+			for _, tagged := range i.Service.TaggedAddresses {
+				addresses = append(addresses, tagged.Address)
+			}
+			s.addHosts(name, readable, addresses)
+			s.add(lookups.Link{To: s.own(lookups.Node, i.Node.Name), Note: "the SRV records of its services"}, readable && s.v.Node(i.Node))
+			s.addProxy(name, readable, &i.Service.Proxy)
+		}
+	}
+}
+
+func addressesOf(n *catalog.Node) []string {
+	return slices.AppendSeq([]string{n.Address}, maps.Values(n.TaggedAddresses))
+}
+
+// addHosts adds the links of the addresses that are host names. A client of any datacenter may resolve them.
+func (s *site) addHosts(from lookups.Name, readable bool, addresses []string) {
+	for _, address := range addresses {
+		if _, err := netip.ParseAddr(address); err == nil || address == "" {
+			continue
+		}
+		for _, to := range s.follow(address) {
+			note := "the address of " + from.TextAt("")
+			s.add(lookups.Link{From: from, To: to.In(cmp.Or(to.Datacenter, lookups.Any)), Note: note}, readable)
+		}
+	}
+}
+
+func (s *site) addProxy(name lookups.Name, readable bool, p *catalog.Proxy) {
+	service := p.DestinationServiceName
+	if service == "" {
+		return
+	}
+	s.add(lookups.Link{From: s.own(lookups.Service, service), To: name, Note: "the mesh service " + service}, s.v.QuotesService(service))
+	for _, u := range definition.Upstreams(p) {
+		to := lookups.NameOf(lookups.Service, cmp.Or(u.Datacenter, s.datacenter), u.Name)
+		if u.Type == "prepared_query" {
+			to.Kind = lookups.Query
+			s.addSpelling(to.Label)
+		}
+		s.add(lookups.Link{To: to, Note: fmt.Sprintf("an upstream of %s (%s)", service, s.datacenter)}, readable)
+	}
+}
+
+// addRules adds the redirects, splits and failover targets of the config entries.
+func (s *site) addRules() {
+	entries := s.state.ConfigEntries().Set()
+	for _, kind := range []string{configentry.KindServiceResolver, configentry.KindServiceSplitter, configentry.KindTrafficPolicy} {
+		for e := range entries.List(kind) {
+			from, readable, note := s.own(lookups.Service, e.Name), true, ""
+			if e.Name != catalog.AllServices {
+				readable, note = s.v.QuotesService(e.Name), kind+" "+e.Name
+				s.addName(from, readable)
+			}
+			for _, t := range targetsOf(e) {
+				to := lookups.NameOf(lookups.Service, cmp.Or(t.Datacenter, s.datacenter), cmp.Or(t.Service, e.Name))
+				s.add(lookups.Link{From: from, To: to, Note: note}, readable)
+			}
+		}
+	}
+}
+
+func targetsOf(e *configentry.Entry) (all []catalog.Target) {
+	switch e.Kind {
+	case configentry.KindServiceResolver:
+		return e.Names().Targets()
+	case configentry.KindServiceSplitter:
+		for _, split := range e.Body.ServiceSplitter.Splits {
+			all = append(all, catalog.Target{Service: split.Service})
+		}
+		return all
+	}
+	p := configentry.EffectivePolicy(e.Name, e, nil)
+	if p == nil {
+		return nil
+	}
+	for _, dc := range p.Failover {
+		if dc == catalog.Nearest {
+			dc = lookups.Any
+		}
+		all = append(all, catalog.Target{Datacenter: dc})
+	}
+	return append(all, (&catalog.Resolver{Policy: p}).Targets()...)
+}
+
+func (s *site) addQueries() {
+	_, all := s.state.Queries().List(nil)
+	for _, q := range all {
+		from, readable := s.own(lookups.Query, lookups.QueryLabel(q)), s.v.Listed(q)
+		if s.addName(from, readable); readable && q.IsTemplate() {
+			s.out.Templates = append(s.out.Templates, from.Label)
+		}
+		s.addSpelling(q.ID)
+		service, note := q.Service.Service, from.TextAt("")
+		if q.IsTemplate() && strings.Contains(service, "${") {
+			from.Label, service, note = catalog.Fold(q.Name), lookups.Any, ""
+		}
+		for _, dc := range append(failoverOf(q), s.datacenter) {
+			s.add(lookups.Link{From: from, To: lookups.NameOf(lookups.Service, dc, service), Note: note}, readable)
+		}
+	}
+}
+
+func failoverOf(q *query.Query) []string {
+	f := &q.Service.Failover
+	all := slices.Clone(f.Datacenters)
+	for _, t := range f.Targets {
+		all = append(all, t.Datacenter)
+	}
+	if f.NearestN > 0 || strings.Contains(strings.Join(all, ""), "${") {
+		return []string{lookups.Any}
+	}
+	return all
+}
+
+// follow is like parse for a name that something here refers to.
+func (s *site) follow(text string) []lookups.Name {
+	all := s.parse(text)
+	if len(all) > 0 && all[0].Kind == lookups.Query {
+		s.addSpelling(all[0].Label)
+	}
+	return all
+}
+
+// addSpelling links a query's ID, or a name that a template matches, to the names under which its lookups are recorded.
+func (s *site) addSpelling(label string) {
+	_, q, _ := s.state.Queries().Find(nil, label)
+	if q == nil {
+		return
+	}
+	from, readable := s.own(lookups.Query, label), s.v.Listed(q)
+	if readable { // a hidden query has its own link
+		s.add(lookups.Link{From: from, To: s.own(lookups.Query, lookups.QueryLabel(q))}, true)
+	}
+	if !readable || !q.IsTemplate() {
+		return
+	}
+	if rendered, err := q.Render(query.TemplateInput{Name: label}); err == nil {
+		s.add(lookups.Link{From: from, To: s.own(lookups.Query, q.Name+rendered.Service.Service)}, true)
+	}
+}

@@ -1,0 +1,2 @@
+// Package lookups has the scenarios of "consul lookups".
+package lookups
