@@ -98,6 +98,7 @@ tee "$dir/table.md" <<TABLE
 | an idle agent's traffic in a minute, without gossip | $(agents 'traffic: \K\d+') bytes | |
 | a change has reached all agents | $(agents 'a change is.*, \K[^;]+') | |
 | all agents have confirmed a drain | $(agents 'a drain is confirmed.* after \K[^;]+') | |
+| all agents have reported their lookups | $(agents 'of all names after \K[^;]+') | |
 | all agents are current after a restart of all servers | $(agents 'restarted:.*, \K[^;]+') | |
 | **A hub with 40 sites** | | idle and alone: $(figure sites 'alone: \K[\d.]+') % of a core, $(figure sites 'alone:.* \K\d+') MiB |
 | CPU for an idle link; all its memory | $(figure sites '[\d.]+(?= % for each link)') % of a core; $(figure sites 'each link, \K\d+') MiB | |

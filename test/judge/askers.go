@@ -74,6 +74,7 @@ const (
 	prefixStream
 	reverseStream
 	waitStream
+	lookupStream
 )
 
 // generator returns the nth generator of a workload. It draws nothing from w.random, so that a new workload leaves the draws of saved

@@ -41,6 +41,7 @@ type Layout struct {
 	Proxied    bool               `json:",omitempty"` // the names are also read on the steered port
 	Listed     bool               `json:",omitempty"` // so are its lists, at some agents
 	Waited     bool               `json:",omitempty"` // an operator drains a node, and waits for the arrival
+	Surveyed   bool               `json:",omitempty"` // an operator asks who has looked up a service
 	Enrolled   bool               `json:",omitempty"` // "consul init" and "consul enroll" build it, and the linked sites are branches
 	Compacted  bool               `json:",omitempty"` // each snapshot compacts the servers' logs
 	Upgraded   bool               `json:",omitempty"` // servers may start without a lineage, as after an upgrade from 0.5.0
@@ -114,12 +115,12 @@ func Draw(seed uint64, rounds int) Plan {
 }
 
 // drawReaders gives readers of the steered port to half of the plans with askers, and lists to half of those. All plans with
-// askers get waits. It has its own generator, so that the steps of a seed do not depend on it.
+// askers get waits and surveys. It has its own generator, so that the steps of a seed do not depend on it.
 func (p *Plan) drawReaders() {
 	r := rand.New(rand.NewPCG(p.Seed, 3))
 	p.Layout.Proxied = p.Layout.Asked && r.IntN(2) == 0
 	p.Layout.Listed = p.Layout.Proxied && r.IntN(2) == 0
-	p.Layout.Waited = p.Layout.Asked
+	p.Layout.Waited, p.Layout.Surveyed = p.Layout.Asked, p.Layout.Asked
 }
 
 // provokeAlarms inserts steps of stillnessKinds before the last step of each round, which may be an episode. It has its own generator,

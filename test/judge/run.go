@@ -129,6 +129,9 @@ func (w *world) run() {
 	if w.layout.Waited {
 		w.startWaits(plain, &users)
 	}
+	if w.layout.Surveyed {
+		w.startLookups(plain, &users)
+	}
 	w.startPrograms(ctx, &users)
 	w.startRegistrations(ctx, &users)
 	time.Sleep(warmUp)

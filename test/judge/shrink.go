@@ -29,7 +29,9 @@ func Shrink(p Plan, fails func(Plan) (Plan, bool)) Plan {
 		try(func(q *Plan) { q.Layout.Proxied, q.Layout.Listed = false, false })
 	}
 	if p.Layout.Asked {
-		try(func(q *Plan) { q.Layout.Asked, q.Layout.Steered, q.Layout.Waited = false, false, false })
+		try(func(q *Plan) {
+			q.Layout.Asked, q.Layout.Steered, q.Layout.Waited, q.Layout.Surveyed = false, false, false, false
+		})
 	}
 	for r := 0; r < len(p.Rounds); r++ {
 		for size := len(p.Rounds[r].Steps) / 2; size > 0; size /= 2 {

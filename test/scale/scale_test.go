@@ -110,6 +110,7 @@ func BenchmarkAgents(b *testing.B) {
 	c.measureChanges()
 	c.measureDNS()
 	c.measureWaits()
+	c.measureLookups()
 	c.measureRestart()
 	c.measureCopies()
 }

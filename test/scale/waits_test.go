@@ -20,10 +20,14 @@ import (
 // answering returns a client with which the agent confirms changes from its memory. Servers expect such an agent without gossip.
 func (a *agent) answering(client push.Client) *push.Client {
 	client.Pong = func() push.Pong { return push.Pong{NodeID: a.source.node} }
+	table := a.recorded()
 	client.Answer = func(ctx context.Context, q rpc.Question) rpc.Answer {
 		ctx, cancel := context.WithTimeout(ctx, rpc.AgentAnswerTime)
 		defer cancel()
 		out := rpc.Answer{Arrival: make([]arrival.Answer, len(q.Arrival))}
+		if q.Lookups != nil {
+			out.Lookups = table.Read(q.Lookups)
+		}
 		for i := range q.Arrival {
 			if !a.mirror.Refresh(ctx, &q.Arrival[i]) {
 				out.Arrival[i].Cause = arrival.Behind

@@ -301,8 +301,9 @@ func RunExemptions() []Terms {
 		Permit:    "docs/reference/resolver.md: an agent that has never received the list of zones cannot know that a name is private.",
 	}, {
 		Name: OutsideWait, Until: "the drain ends",
-		Condition: "An agent gives a drained instance after a wait. It was no member during the wait, or data were restored, lost or put back since.",
-		Permit:    "The limit of R7.",
+		Condition: "An agent gives a drained instance after a wait, or a report lacks its lookup. " +
+			"It was no member while the agents were asked, or data were restored, lost or put back since.",
+		Permit: "The limit of R7, and \"What no report covers\" in docs/guides/retire.md.",
 	}, {
 		Name: PartlyUndone, Until: "the round ends",
 		Condition: "An object has its value from before the round, after a partial restore that covers it.",

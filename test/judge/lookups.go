@@ -1,0 +1,80 @@
+package judge
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"consul.internal/model/lookups"
+	"consul.internal/test/judge/model"
+)
+
+// This file has rare users of a service, and an operator who asks who they are. A complete report must list each of them.
+
+const retired = "retired"
+
+// lookup is the last use of a datacenter's service retired at a machine.
+type lookup struct {
+	at    time.Time
+	scope waitScope
+}
+
+func (w *world) startLookups(ctx context.Context, wg *sync.WaitGroup) {
+	for dc := range w.layout.datacenters() {
+		c, asked := &changer{world: w, ctx: ctx, dc: dc}, map[*machine]lookup{}
+		w.repeat(ctx, wg, w.generator(lookupStream, int(dc)), 3*time.Second, func(r *rand.Rand) {
+			if !w.paused.Load() {
+				c.useRetired(r, asked)
+				c.demandUsers(r, asked)
+			}
+		})
+	}
+}
+
+// useRetired looks the service up at some machines. A lookup that fails counts too.
+func (c *changer) useRetired(random *rand.Rand, asked map[*machine]lookup) {
+	service := object{"Service": retired, "Address": address(c.dc, patchedBlock, 3)}
+	c.try(c.ctx, pick(random, c.all(c.dc)), http.MethodPut, "/v1/catalog/register", object{"Node": retired, "Address": "10.9.0.3", "Service": service})
+	for range 3 {
+		m, label := pick(random, c.active()), pick(random, []string{retired + ".service", "geo-" + retired + ".query"})
+		a, l := model.Answer{Name: c.namer(m.DC).in(c.dc, "", label, model.Target{})}, lookup{time.Now(), c.waitScope()}
+		if agent := c.running(m); agent != nil && dig(agent, &a) == nil && (a.Failed || len(a.Addrs) > 0) {
+			asked[m] = l
+		}
+	}
+}
+
+func (c *changer) demandUsers(random *rand.Rand, asked map[*machine]lookup) {
+	began, since := c.waitScope(), between(random, 5*time.Second, 40*time.Second).Truncate(time.Second)
+	path := fmt.Sprintf("%s?name=%s.service.%s&since=%v", lookups.Path, retired, c.dc, since)
+	reply, err := c.operate(c.ctx, pick(random, c.all(c.dc)), http.MethodGet, path, nil)
+	var r lookups.Report
+	if err != nil || json.Unmarshal(reply, &r) != nil || !r.Complete {
+		c.count(&c.counts.Commands, "lookups: unknown")
+		return
+	}
+	c.count(&c.counts.Commands, "lookups: complete")
+	for _, m := range c.machines {
+		l, ok := asked[m]
+		listed := slices.ContainsFunc(r.Users, func(u lookups.User) bool {
+			return c.isNodeOf(m, u) && !strings.HasPrefix(u.Name, lookups.Any) && u.Last.After(l.at.Add(-2*time.Second))
+		})
+		began.rollbacks = l.scope.rollbacks
+		if ok && time.Since(l.at) < since && !listed && !c.isOutsideWait(m, began, c.waitScope()) {
+			c.world.fail(Failure{Lookups, fmt.Sprintf("at %s a complete report omits that %s has asked for %s of %s %v ago: %s\n%s",
+				model.Clock(c.now()), m, retired, c.dc, time.Since(l.at), reply, c.timeline(nil, c.now()-since, c.now()))})
+		}
+	}
+}
+
+func (w *world) isNodeOf(m *machine, u lookups.User) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return u.Datacenter == m.DC.String() && strings.EqualFold(u.Node, m.node)
+}
