@@ -35,6 +35,9 @@ func checkAddress(r *http.Request, q url.Values) error {
 	if strings.HasSuffix(r.URL.Path, "/.login") { // ?next holds the URL of another page
 		most += 2 * (maxPath + maxParameters)
 	}
+	if strings.HasSuffix(r.URL.Path, "/lookups") && q.Has("brief") { // it has all names of a preview
+		most *= 4
+	}
 	if len(q.Encode()) > most {
 		return edge.BadRequest(fmt.Sprintf("the parameters of this web page may have at most %d bytes; shorten the search", most))
 	}

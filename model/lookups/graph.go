@@ -12,7 +12,7 @@ import (
 // Link says that something depends on a name.
 //
 // An empty datacenter is the client's, and To.Datacenter may be Any. If To is the service Any, the link holds for each service, and From
-// is that service, or the query whose name is From.Label followed by the service's.
+// is a record, that service, or the query whose name is From.Label followed by the service's.
 type Link struct {
 	From Name   `cbor:"f,omitempty"` // its lookups may be answered with To; zero for a mere reference
 	To   Name   `cbor:"t"`
@@ -137,7 +137,7 @@ func (l Link) source(n Name) Name {
 	case !l.To.IsListing():
 	case from.Kind == Service:
 		from.Label = n.Label
-	default:
+	case from.Kind == Query:
 		from.Label += n.Label
 	}
 	if l.To.Datacenter == "" {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -187,11 +188,22 @@ func failoverOf(q *query.Query) []string {
 	return all
 }
 
-// follow is like parse for a name that something here refers to.
+// catalogForm matches the part of a name up to its keyword.
+var catalogForm = regexp.MustCompile(`(?i)^.+\.(service|node|query|connect|virtual)\.`)
+
+// follow is like parse for a name that something here refers to. Other agents may have another domain or alt_domain, so it takes a name
+// with a keyword in any domain for one of the catalog too.
 func (s *site) follow(text string) []lookups.Name {
 	all := s.parse(text)
-	if len(all) > 0 && all[0].Kind == lookups.Query {
-		s.addSpelling(all[0].Label)
+	if form := catalogForm.FindString(text); form != "" && (all == nil || all[0].Kind == lookups.Record) {
+		for _, n := range s.parse(form + s.domain) {
+			all = append(all, n.In(lookups.Any))
+		}
+	}
+	for _, n := range all {
+		if n.Kind == lookups.Query {
+			s.addSpelling(n.Label)
+		}
 	}
 	return all
 }

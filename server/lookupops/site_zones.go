@@ -74,6 +74,9 @@ func (s *site) linksOf(z *dnszone.Zone, set *dnszone.Set) (links []lookups.Link)
 // below returns all that a DNAME record with this target may lead to.
 func (s *site) below(target string) []lookups.Name {
 	all := append(s.parse("*."+target), lookups.Name{Kind: lookups.Subtree, Label: target})
+	if all[0].Kind == lookups.Service { // one service, or with the label * all services
+		return all[:1]
+	}
 	if parsed := s.parser.Parse(target); parsed.Kind != authdns.Outside && !parsed.Arpa {
 		return []lookups.Name{{Kind: lookups.Subtree, Datacenter: lookups.Any}, {Kind: lookups.Subtree, Label: s.domain}}
 	}

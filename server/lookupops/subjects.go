@@ -32,6 +32,7 @@ func (w *survey) subjects() (all []subject, err error) {
 		s := subject{text: text}
 		for i, n := range w.meanings(text) {
 			switch err := w.need(n); {
+			case i > 0 && !existing[n]:
 			case err == nil:
 				s.names, s.exists = append(s.names, n), s.exists || existing[n] || n.IsListing()
 			case i == 0:

@@ -185,23 +185,34 @@ func TestNamesThatAreAnsweredDifferentlyNow(t *testing.T) {
 		o.place("1s1", "joined left renamed")
 		o.setRecords("*.a.corp.example A 10.0.0.1", "own.a.corp.example A 10.0.0.1", "*.b.corp.example A 10.0.0.1", "old.b.corp.example A 10.0.0.1")
 		create(`"Name":"j-","Template":{"Type":"name_prefix_match"}`, "joined")
-		create(`"Name":"l-","Template":{"Type":"name_prefix_match"}`, "db")
+		o.setRecords("d.corp.example DNAME a.corp.example", "*.z.corp.example A 10.0.0.1", "s.corp.example DNAME service.dc2.consul",
+			"alt.corp.example CNAME aliased.service.alt.example")
+		o.place("2s1", "aliased below")
+		template := create(`"Name":"l-","Template":{"Type":"name_prefix_match"}`, "db")
 		own, renamed := create(`"Name":"j-own"`, "joined"), create(`"Name":"first"`, "renamed")
 		o.run("dns zone create -allow-transfer=10.0.0.53 shared.example", 0)
 		time.Sleep(2 * time.Minute)
 		o.ask("2s1", "own.a.corp.example. shop.b.corp.example. j-own.query.dc1 l-own.query.dc1 "+path.Base(renamed)+".query.dc1")
+		o.who("aliased", 0, "alt.corp.example CNAME")
+		o.ask("2s1", "k.d.corp.example. k.new.z.corp.example. below.s.corp.example.")
 
+		o.run("dns record delete d.corp.example DNAME", 0)
+		o.run("dns zone create new.z.corp.example", 0)
+		o.setRecords("k.d.corp.example A 10.0.0.1", "k.new.z.corp.example A 10.0.0.1")
 		o.run("dns record delete own.a.corp.example A", 0)
 		o.setRecords("shop.b.corp.example A 10.0.0.2")
 		o.send("1s1", "DELETE "+own)
 		create(`"Name":"l-own"`, "left")
+		o.send("1s1", "DELETE "+template)
 		o.send("1s1", "PUT "+renamed+` {"Name":"second","Service":{"Service":"renamed"}}`)
 		o.run("dns zone update -allow-transfer= shared.example", 0)
 		o.who(path.Base(renamed)+".query", 0, "at 1 agent")
 		for _, o.at = range []string{"1s1", "2s1"} {
-			for name := range strings.FieldsSeq("*.a.corp.example shop.b.corp.example joined left renamed") {
+			for name := range strings.FieldsSeq("*.a.corp.example shop.b.corp.example k.d.corp.example k.new.z.corp.example below " +
+				"joined.service.dc1 left.service.dc1 renamed.service.dc1") {
 				o.who(name, 0, "at 1 agent in")
 			}
+			o.who("w1.node", 0, "No lookup of")
 			o.who("old.b.corp.example", 0, "No lookup of")
 			o.who("shared.example", 4, "may be copied")
 		}
