@@ -212,7 +212,7 @@ func (t *Table) mergeRow(saved *savedRow) {
 		return
 	}
 	for _, s := range saved.Sources {
-		known.add(s.Addr, s.Way, s.Last)
+		known.add(addressOf(s.Addr), s.Way, s.Last)
 	}
 	if raise(&known.others, saved.Others); len(saved.Sources) == 0 { // the addresses were not recorded then
 		raise(&known.others, slices.Max(saved.Last[lookups.FromOthers:]))

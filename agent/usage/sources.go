@@ -29,13 +29,19 @@ type source struct {
 	Last stamp
 }
 
-func (s *sources) add(from netip.Addr, way lookups.Way, now stamp) {
-	bytes := from.As16()
-	high, low := binary.BigEndian.Uint64(bytes[:8]), binary.BigEndian.Uint64(bytes[8:])
+// address is a netip.Addr without its zone, which is quicker to compare.
+type address struct{ high, low uint64 }
+
+func addressOf(a netip.Addr) address {
+	bytes := a.As16()
+	return address{binary.BigEndian.Uint64(bytes[:8]), binary.BigEndian.Uint64(bytes[8:])}
+}
+
+func (s *sources) add(from address, way lookups.Way, now stamp) {
 	oldest := &s.slots[0]
 	for i := range s.slots {
 		at := &s.slots[i]
-		if at.low.Load() == low && at.high.Load() == high && at.way.Load() == uint32(way) {
+		if at.low.Load() == from.low && at.high.Load() == from.high && at.way.Load() == uint32(way) {
 			raise(&at.last, now)
 			return
 		}
@@ -48,8 +54,8 @@ func (s *sources) add(from netip.Addr, way lookups.Way, now stamp) {
 		return
 	}
 	defer s.replacing.Unlock()
-	oldest.high.Store(high)
-	oldest.low.Store(low)
+	oldest.high.Store(from.high)
+	oldest.low.Store(from.low)
 	oldest.way.Store(uint32(way))
 	raise(&s.others, oldest.last.Swap(now))
 }

@@ -60,7 +60,7 @@ type openRead struct {
 // Table records when each name was last looked up. A nil *Table records nothing.
 type Table struct {
 	chunks  [lookups.MaxKeys/chunkRows + 1]atomic.Pointer[[chunkRows]row] // never freed, so Touch needs no lock
-	own     atomic.Pointer[[]netip.Addr]
+	own     atomic.Pointer[[]address]
 	changed chan struct{} // signals a change of the mode; capacity 1
 
 	mu          sync.Mutex
@@ -88,7 +88,13 @@ func NewTable(mode lookups.Mode) *Table {
 }
 
 // SetOwn sets the addresses that count as this machine, besides loopback.
-func (t *Table) SetOwn(addresses []netip.Addr) { t.own.Store(&addresses) }
+func (t *Table) SetOwn(addresses []netip.Addr) {
+	own := make([]address, len(addresses))
+	for i, a := range addresses {
+		own[i] = addressOf(a)
+	}
+	t.own.Store(&own)
+}
 
 // SetMode changes what is recorded, and forgets what the new mode does not keep. Callers must then drop their rows.
 func (t *Table) SetMode(mode lookups.Mode) {
@@ -169,10 +175,10 @@ func (t *Table) Touch(n Row, by lookups.Way, from netip.Addr, now time.Time) {
 		return
 	}
 	r, at := t.at(n), stampOf(now)
-	if !from.IsLoopback() && !slices.Contains(*t.own.Load(), from) {
+	if a := addressOf(from); !from.IsLoopback() && !slices.Contains(*t.own.Load(), a) {
 		by |= lookups.FromOthers
 		if s := r.sources.Load(); s != nil {
-			s.add(from, by, at)
+			s.add(a, by, at)
 		}
 	}
 	raise(&r.last[by], at)

@@ -154,3 +154,13 @@ func TestTouchNeitherWaitsNorAllocates(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkTouch measures all that the fast path does for a client on another machine.
+func BenchmarkTouch(b *testing.B) {
+	table := NewTable(lookups.Agents)
+	n, from, now := table.Allot(hit(0)), netip.MustParseAddr("10.0.0.1"), time.Now()
+	table.SetOwn(slices.Repeat([]netip.Addr{from.Next()}, 4))
+	for b.Loop() {
+		table.Touch(n, lookups.ByDNS, from, now)
+	}
+}
