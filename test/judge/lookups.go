@@ -21,8 +21,8 @@ const retired = "retired"
 
 // lookup is the last use of a datacenter's service retired at a machine.
 type lookup struct {
-	at    time.Time
-	scope waitScope
+	at     time.Time
+	resets int // of the machine's disk
 }
 
 func (w *world) startLookups(ctx context.Context, wg *sync.WaitGroup) {
@@ -43,7 +43,7 @@ func (c *changer) useRetired(random *rand.Rand, asked map[*machine]lookup) {
 	c.try(c.ctx, pick(random, c.all(c.dc)), http.MethodPut, "/v1/catalog/register", object{"Node": retired, "Address": "10.9.0.3", "Service": service})
 	for range 3 {
 		m, label := pick(random, c.active()), pick(random, []string{retired + ".service", "geo-" + retired + ".query"})
-		a, l := model.Answer{Name: c.namer(m.DC).in(c.dc, "", label, model.Target{})}, lookup{time.Now(), c.waitScope()}
+		a, l := model.Answer{Name: c.namer(m.DC).in(c.dc, "", label, model.Target{})}, lookup{time.Now(), c.resetsOf(m)}
 		if agent := c.running(m); agent != nil && dig(agent, &a) == nil && (a.Failed || len(a.Addrs) > 0) {
 			asked[m] = l
 		}
@@ -65,8 +65,8 @@ func (c *changer) demandUsers(random *rand.Rand, asked map[*machine]lookup) {
 		listed := slices.ContainsFunc(r.Users, func(u lookups.User) bool {
 			return c.isNodeOf(m, u) && !strings.HasPrefix(u.Name, lookups.Any) && u.Last.After(l.at.Add(-2*time.Second))
 		})
-		began.rollbacks = l.scope.rollbacks
-		if ok && time.Since(l.at) < since && !listed && !c.isOutsideWait(m, began, c.waitScope()) {
+		covered := slices.Contains(began.members, m) && slices.Contains(c.waitScope().members, m) && c.resetsOf(m) == l.resets
+		if ok && time.Since(l.at) < since && !listed && !c.exempt(model.OutsideWait, !covered) {
 			c.world.fail(Failure{Lookups, fmt.Sprintf("at %s a complete report omits that %s has asked for %s of %s %v ago: %s\n%s",
 				model.Clock(c.now()), m, retired, c.dc, time.Since(l.at), reply, c.timeline(nil, c.now()-since, c.now()))})
 		}
@@ -77,4 +77,10 @@ func (w *world) isNodeOf(m *machine, u lookups.User) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return u.Datacenter == m.DC.String() && strings.EqualFold(u.Node, m.node)
+}
+
+func (w *world) resetsOf(m *machine) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return m.resets
 }
