@@ -130,7 +130,7 @@ func TestReplicationKeepsEntriesWaitingOrActive(t *testing.T) {
 		early, upgradeEarly := secondary("dc2")
 		late, upgradeLate := secondary("dc3")
 		expect := func(when, ofEarly, ofLate string) {
-			time.Sleep(10 * time.Second)
+			time.Sleep(31 * time.Second) // a refused copy is retried after up to 30 s
 			if routing(early) != ofEarly || routing(late) != ofLate || len(stored(early))+len(stored(late)) != 6 {
 				t.Errorf("%s: %s in %s, and %s in %s", when, routing(early), stored(early), routing(late), stored(late))
 			}
