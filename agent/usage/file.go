@@ -132,7 +132,7 @@ func (f *File) read() (saved *savedTable, sum uint32) {
 		err = cbor.Unmarshal(body, &saved)
 	}
 	if err != nil {
-		f.log.Warn("could not read the recorded lookups, so the record begins anew", zap.String("file", f.cfg.Path), zap.Error(err))
+		f.log.Warn("could not read the recorded lookups, so earlier lookups are unknown; check the disk", zap.String("file", f.cfg.Path), zap.Error(err))
 		return nil, 0
 	}
 	return saved, sum

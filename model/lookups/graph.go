@@ -68,7 +68,7 @@ type Reach struct {
 	Doubts map[Link]bool // with only Doubt and Note
 }
 
-// Reach follows the links backwards from the targets. A target without a datacenter stands for that name in each one.
+// Reach follows the links backwards from the targets. A target without a datacenter means that name in each one.
 func (g *Graph) Reach(targets []Name) Reach {
 	r, seen := Reach{Notes: map[string]bool{}, Doubts: map[Link]bool{}}, map[Name]bool{}
 	add := func(n Name) {

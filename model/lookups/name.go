@@ -13,7 +13,7 @@ import (
 	"consul.internal/model/query"
 )
 
-// Kind says what a Name stands for. The values are part of the keys that agents save.
+// Kind says what a Name means. The values are part of the keys that agents save.
 type Kind uint8
 
 const (
@@ -21,7 +21,7 @@ const (
 	Node
 	Query
 	Record
-	// Subtree stands for the records at and below its label, or without a label for the names of the catalog. Only links use it.
+	// Subtree means the records at and below its label, or without a label for the names of the catalog. Only links use it.
 	Subtree
 )
 
@@ -48,7 +48,7 @@ func NameOf(kind Kind, datacenter, label string) Name {
 // In returns n in another datacenter.
 func (n Name) In(datacenter string) Name { return Name{n.Kind, datacenter, n.Label} }
 
-// IsListing reports whether n stands for the reads that list all services.
+// IsListing reports whether n means the reads that list all services.
 func (n Name) IsListing() bool { return n.Kind == Service && n.Label == Any }
 
 // Key is the hash of a Name. Agents keep and send only keys, so a row has a fixed size and no text. A collision can only add a user.

@@ -47,7 +47,7 @@ func (n *names) zoneOf(name string) *dnszone.Zone {
 	return nil
 }
 
-// parse returns what a DNS name stands for: a name of the catalog, or a record and the wildcards that may answer for it. It returns nil
+// parse returns what a DNS name means: a name of the catalog, or a record and the wildcards that may answer for it. It returns nil
 // for an outside name. The results have a datacenter only if the text has one.
 func (n *names) parse(text string) []lookups.Name {
 	owner, err := dnszone.ParseName(text)

@@ -60,7 +60,7 @@ func (w *survey) existing() map[lookups.Name]bool {
 	return all
 }
 
-// meanings returns what a text may stand for, the likeliest first. The agent's domain is optional, and so is ".service".
+// meanings returns what a text may mean, the likeliest first. The agent's domain is optional, and so is ".service".
 func (w *survey) meanings(text string) []lookups.Name {
 	all := w.parse(text)
 	if short := w.parse(strings.TrimSuffix(text, ".") + "." + w.domain); all == nil && len(short) > 0 && short[0].Kind != lookups.Record {
