@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ type VerifiedIdentity struct {
 	AbsentValues, AbsentLists []string
 
 	ServiceAccount *ServiceAccount // set only by kubernetes auth methods
+	Person         string          // set only by oidc auth methods
 }
 
 // ServiceAccount is a Kubernetes service account.
@@ -55,8 +57,31 @@ func (p *VerifiedIdentity) selector(text string) (match func() (bool, error), er
 	if _, err := filter.New[claims](text); err != nil { // a selector must not name NoValue or NoList itself
 		return nil, err
 	}
+	if p.Person != "" {
+		if err := p.requireMapped(text); err != nil {
+			return nil, err
+		}
+	}
 	f, err := filter.NewRedirected[claimsOrEmpty](text, p.redirectAbsent)
 	return func() (bool, error) { return f.Match(claimsOrEmpty{Value: p.Value, List: p.List}) }, err
+}
+
+// requireMapped refuses a selector with a claim that the auth method does not map, because `x not in list.gruops` would match
+// everybody. Methods of type jwt have always accepted such a selector.
+func (p *VerifiedIdentity) requireMapped(text string) (unmapped error) {
+	_, err := filter.NewRedirected[claims](text, func(path []string) []string {
+		if len(p.redirectAbsent(path)) < 2 {
+			return path
+		}
+		_, isValue := p.Value[path[1]]
+		_, isList := p.List[path[1]]
+		if (path[0] == "value" && !isValue) || (path[0] == "list" && !isList) {
+			unmapped = fmt.Errorf("the auth method maps no claim to %q: correct the selector, ClaimMappings or ListClaimMappings",
+				strings.Join(path, "."))
+		}
+		return path
+	})
+	return cmp.Or(err, unmapped)
 }
 
 // redirectAbsent maps the selector path of a claim that the JWT lacks to the empty field NoValue or NoList. Without the mapping,

@@ -3,6 +3,8 @@ package acl
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"strings"
 	"time"
 )
 
@@ -32,6 +34,27 @@ const (
 	LocalTokens  = "local"
 	GlobalTokens = "global"
 )
+
+// HiddenClientSecret is what a token without acl:write reads in place of OIDCClientSecret.
+const HiddenClientSecret = "<hidden>"
+
+// CallbackPath ends the addresses to which a provider sends the browser back, below the web UI or at "consul login".
+const CallbackPath = "/oidc/callback"
+
+// LoginTime is how long a person may take to log in at a provider.
+const LoginTime = 10 * time.Minute
+
+// Redacted returns m without its client secret. The keys of Config ignore case.
+func (m *AuthMethod) Redacted() *AuthMethod {
+	shown := *m
+	shown.Config = maps.Clone(m.Config)
+	for key := range m.Config {
+		if m.Type == MethodOIDC && strings.EqualFold(key, "OIDCClientSecret") {
+			shown.Config[key] = HiddenClientSecret
+		}
+	}
+	return &shown
+}
 
 // plainMethod is AuthMethod without its JSON methods.
 type plainMethod AuthMethod

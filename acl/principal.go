@@ -11,6 +11,7 @@ import (
 type Principal struct {
 	*Authorizer
 	Accessor string     // accessor ID; "" if ACLs are disabled
+	Name     string     // the token's; after a login at a provider, the person's
 	Ends     *time.Time // when the token expires; nil means never
 	Rules    string     // fingerprint of the rules; "" if ACLs are disabled
 	// Remote is nil unless the principal comes from a token's policies; see InRemote.

@@ -38,7 +38,8 @@ type Resolution struct {
 	Accessor string
 	Ends     *time.Time
 	Policies []*Policy
-	Global   bool `cbor:",omitempty"` // the token is valid in all datacenters; release 0.2.0 never sets this field
+	Global   bool   `cbor:",omitempty"`                   // the token is valid in all datacenters; release 0.2.0 never sets this field
+	Name     string `cbor:",omitempty" json:",omitempty"` // the token's; release 0.6.0 never sets it
 }
 
 type ResolverConfig struct {
@@ -280,7 +281,7 @@ func (r *Resolver) newPrincipal(secret string, said *Resolution) (*Principal, er
 		return nil, fault.With(fault.Denied, err)
 	}
 	return &Principal{
-		Authorizer: a, Accessor: said.Accessor, Ends: said.Ends, Rules: g.Fingerprint(r.cfg.Datacenter),
+		Authorizer: a, Accessor: said.Accessor, Name: said.Name, Ends: said.Ends, Rules: g.Fingerprint(r.cfg.Datacenter),
 		Remote: NewRemoteRights(secret, said, r.cfg.Options), resolved: said,
 	}, nil
 }

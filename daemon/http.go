@@ -125,6 +125,15 @@ func (d *Daemon) openAudit() error {
 			}
 			return d.guard.Accessor(ctx, secret)
 		}
+		deps.Name = func(secret string) string {
+			if d.root != nil && secret == d.root.Secret { // it is no token, and must not reach a server
+				return ""
+			}
+			if who := d.guard.Known(secret); who != nil {
+				return who.Name
+			}
+			return ""
+		}
 	}
 	var err error
 	d.audit, err = audit.Open(sinks, deps)

@@ -55,14 +55,10 @@ func withoutToken(u *url.URL) string {
 		c.Path, c.RawPath = clean, ""
 		u = &c
 	}
-	if !strings.Contains(u.RawQuery, "token") && !strings.Contains(u.RawQuery, "%") {
+	if !slices.ContainsFunc([]string{"token", "code", "state", "%"}, func(word string) bool { return strings.Contains(u.RawQuery, word) }) {
 		return u.RequestURI()
 	}
-	q := u.Query()
-	if q.Has("token") {
-		q.Set("token", "<hidden>")
-	}
 	c := *u
-	c.RawQuery = q.Encode()
+	c.RawQuery = audit.Query(u.Path, u.Query())
 	return c.RequestURI()
 }

@@ -198,6 +198,9 @@ func All() Contract {
 		ACLBindingList.Operation(),
 		ACLLogin.Operation(),
 		ACLLogout.Operation(),
+		OIDCOffers.Operation(),
+		OIDCBegin.Operation(),
+		OIDCFinish.Operation(),
 	} {
 		c.Add(op)
 	}

@@ -20,8 +20,9 @@ var (
 // ACLMethodSetRequest creates an auth method or, with Update, replaces one.
 type ACLMethodSetRequest struct {
 	ACLWrite
-	Set    acl.AuthMethod
-	Update bool
+	Set             acl.AuthMethod
+	Update          bool
+	TokenNameFormat string // is not implemented
 }
 
 type ACLMethodReply struct {

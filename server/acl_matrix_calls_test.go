@@ -648,7 +648,10 @@ func aclCalls() map[string]call {
 		"ACL.BindingList": plain(rpc.ACLBindingList, func(_ *matrix, s string) *rpc.ACLBindingListRequest {
 			return &rpc.ACLBindingListRequest{ReadOptions: servertest.Asking(s)}
 		}),
-		"ACL.Login": plain(rpc.ACLLogin, func(*matrix, string) *rpc.ACLLoginRequest { return &rpc.ACLLoginRequest{AuthMethod: "m"} }),
+		"ACL.Login":   plain(rpc.ACLLogin, func(*matrix, string) *rpc.ACLLoginRequest { return &rpc.ACLLoginRequest{AuthMethod: "m"} }),
+		"OIDC.Offers": plain(rpc.OIDCOffers, func(*matrix, string) *rpc.OIDCOffersRequest { return new(rpc.OIDCOffersRequest) }),
+		"OIDC.Begin":  plain(rpc.OIDCBegin, func(*matrix, string) *rpc.OIDCBeginRequest { return new(rpc.OIDCBeginRequest) }),
+		"OIDC.Finish": plain(rpc.OIDCFinish, func(*matrix, string) *rpc.OIDCFinishRequest { return new(rpc.OIDCFinishRequest) }),
 		"ACL.Logout": plain(rpc.ACLLogout, func(_ *matrix, s string) *rpc.ACLLogoutRequest {
 			return &rpc.ACLLogoutRequest{ACLWrite: servertest.Writing(s)}
 		}),

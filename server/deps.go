@@ -88,7 +88,7 @@ type Deps struct {
 	RemoteServers func() []backend.RemoteServer
 	// TransfersDomain reports whether dns_config.transfer lets secondary name servers transfer the agent's domain.
 	TransfersDomain func() bool
-	// Dial connects to the primary of a secondary zone by TCP.
+	// Dial connects to the primary of a secondary zone, or to an identity provider, by TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Leases tracks session TTLs while this server is the leader.
 	Leases Leases

@@ -67,7 +67,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 		Mirror:      func(datacenter string) view.MirrorStatus { return s.deps.Mirror(datacenter) },
 	})
 	s.Replicator = replication.New(b, replication.Deps{Zones: s.Zones, Clusters: deps.Clusters})
-	s.ACLs = aclops.New(b, aclops.Deps{Replicator: s.Replicator, Primary: deps.Primary})
+	s.ACLs = aclops.New(b, aclops.Deps{Replicator: s.Replicator, Primary: deps.Primary, Dial: deps.Dial})
 	queryops.New(b)
 	historyops.New(b)
 	s.Enrolment = enrolops.New(b)

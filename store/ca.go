@@ -94,8 +94,10 @@ func (s *Store) registeredLevel(id string) capability.Level {
 			return capability.Continuity
 		case version.IsRelease5(reported):
 			return capability.Threshold
-		default: // release 0.6.0 or a later one
+		case version.IsBeforeRelease7(reported):
 			return capability.Renames
+		default:
+			return capability.SignOn
 		}
 	}
 	return 0

@@ -16,7 +16,7 @@ import (
 	"consul.internal/internal/tlsx"
 )
 
-// Config is the configuration of an auth method of type jwt. Exactly one source of keys must be
+// Config is the configuration of an auth method of type jwt or oidc. Exactly one source of keys must be
 // set: JWTValidationPubKeys, JWKSURL or OIDCDiscoveryURL.
 type Config struct {
 	JWTSupportedAlgs  []string
@@ -35,9 +35,10 @@ type Config struct {
 	ExpirationLeeway, NotBeforeLeeway, ClockSkewLeeway Leeway
 
 	browser
+	oidc bool // set by ReadOIDCConfig
 }
 
-// browser holds the unsupported OIDC browser login settings. Clients send them with empty values.
+// browser holds the settings of the type oidc. Clients send them with empty values for the type jwt.
 type browser struct {
 	OIDCClientID        string
 	OIDCClientSecret    string
@@ -91,13 +92,17 @@ func (l Leeway) orDefault(otherwise time.Duration) time.Duration {
 	return max(time.Duration(l), 0)
 }
 
-// ReadConfig decodes and validates the configuration of an auth method.
-func ReadConfig(in map[string]any) (*Config, error) {
+// ReadConfig decodes and validates the configuration of an auth method of type jwt.
+func ReadConfig(in map[string]any) (*Config, error) { return read(in, new(Config)) }
+
+// ReadOIDCConfig is ReadConfig for the type oidc.
+func ReadOIDCConfig(in map[string]any) (*Config, error) { return read(in, &Config{oidc: true}) }
+
+func read(in map[string]any, c *Config) (*Config, error) {
 	text, err := json.Marshal(in)
 	if err != nil {
 		return nil, err
 	}
-	c := new(Config)
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields() // otherwise a misspelled restriction would be silently ignored
 	if err := d.Decode(c); err != nil {
@@ -119,7 +124,11 @@ func (c *Config) hasBrowserSettings() bool {
 }
 
 func (c *Config) validate() error {
-	if c.hasBrowserSettings() {
+	if c.oidc {
+		if err := c.validateOIDC(); err != nil {
+			return err
+		}
+	} else if c.hasBrowserSettings() {
 		return errors.New(
 			"OIDCClientID, OIDCClientSecret, OIDCScopes, " +
 				"AllowedRedirectURIs and other settings for browser logins are not supported by type \"jwt\"")

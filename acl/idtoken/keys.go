@@ -43,6 +43,7 @@ type remote struct {
 	client    *http.Client
 	jwks      string // URL of the key set
 	discovery string // issuer URL for OIDC discovery; "" if jwks is set
+	oidc      bool
 
 	keys atomic.Pointer[keySet] // nil if no keys are cached
 
@@ -53,8 +54,9 @@ type remote struct {
 
 // keySet is the immutable result of one key fetch.
 type keySet struct {
-	keys []jose.JSONWebKey
-	at   time.Time // time of the fetch
+	keys     []jose.JSONWebKey
+	at       time.Time // time of the fetch
+	provider metadata
 }
 
 // age returns the time since the fetch, or the maximum duration for a nil set.
@@ -78,7 +80,7 @@ func newRemote(c *Config) (*remote, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &remote{jwks: c.JWKSURL, discovery: c.OIDCDiscoveryURL, lock: make(chan struct{}, 1)}
+	r := &remote{jwks: c.JWKSURL, discovery: c.OIDCDiscoveryURL, oidc: c.oidc, lock: make(chan struct{}, 1)}
 	r.client = &http.Client{
 		Timeout: fetchTimeout,
 		Transport: &http.Transport{
@@ -99,6 +101,9 @@ func newRemote(c *Config) (*remote, error) {
 				return fmt.Errorf(
 					"the server of the JWT keys redirected from https to %s, which is not encrypted: "+
 						"use an https address without this redirect in JWKSURL or OIDCDiscoveryURL", r.URL)
+			}
+			if c.oidc {
+				return RequireSecure("the target of the provider's redirect", r.URL.String())
 			}
 			return nil
 		},
@@ -141,12 +146,14 @@ func (r *remote) fetch(ctx context.Context) error {
 	defer cancel()
 	r.lastFetch = time.Now()
 	url := r.jwks
+	var says metadata
 	if r.discovery != "" {
-		var says struct {
-			Issuer  string `json:"issuer"`
-			JWKSURI string `json:"jwks_uri"`
+		var text json.RawMessage
+		err := r.get(ctx, strings.TrimSuffix(r.discovery, "/")+"/.well-known/openid-configuration", &text)
+		if err == nil {
+			says, err = decodeMetadata(text, r.oidc)
 		}
-		if err := r.get(ctx, strings.TrimSuffix(r.discovery, "/")+"/.well-known/openid-configuration", &says); err != nil {
+		if err != nil {
 			return err
 		}
 		// The issuer must match the discovery URL (OpenID Connect Discovery 1.0, section 4.3).
@@ -177,7 +184,7 @@ func (r *remote) fetch(ctx context.Context) error {
 	if len(keys) == 0 {
 		return fmt.Errorf("%s returned no valid public key to verify JWTs with: check JWKSURL or OIDCDiscoveryURL", url)
 	}
-	r.keys.Store(&keySet{keys, r.lastFetch})
+	r.keys.Store(&keySet{keys, r.lastFetch, says})
 	return nil
 }
 
@@ -188,27 +195,52 @@ func (r *remote) claims(ctx context.Context, t *jwt.JSONWebToken, into ...any) e
 	if now := r.keys.Load(); now.age() <= keysFresh && now.try(t, into...) == nil {
 		return nil
 	}
-	select {
-	case r.lock <- struct{}{}:
-		defer func() { <-r.lock }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	unlock, err := r.renew(ctx)
+	if err != nil {
+		return err
 	}
-	// Other callers share the result, so this caller's cancellation must not abort the fetch.
-	detached := context.WithoutCancel(ctx)
-	if age := r.keys.Load().age(); age > keysFresh && time.Since(r.lastFetch) > fetchPause {
-		if r.err = r.fetch(detached); r.err != nil && age > keysLast {
-			r.keys.Store(nil)
-		}
-	}
-	err := r.keys.Load().try(t, into...)
-	if err == nil || time.Since(r.lastFetch) <= fetchPause {
+	defer unlock()
+	err = r.keys.Load().try(t, into...)
+	// A token of the type oidc comes from the provider itself, so strangers cannot cause this fetch.
+	if err == nil || (time.Since(r.lastFetch) <= fetchPause && !r.oidc) {
 		return r.explain(err)
 	}
-	if r.err = r.fetch(detached); r.err == nil {
+	if r.err = r.fetch(context.WithoutCancel(ctx)); r.err == nil {
 		err = r.keys.Load().try(t, into...)
 	}
 	return r.explain(err)
+}
+
+// renew takes r.lock, and fetches the keys if they are old.
+func (r *remote) renew(ctx context.Context) (unlock func(), _ error) {
+	select {
+	case r.lock <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if age := r.keys.Load().age(); age > keysFresh && time.Since(r.lastFetch) > fetchPause {
+		// Other callers share the result, so this caller's cancellation must not abort the fetch.
+		if r.err = r.fetch(context.WithoutCancel(ctx)); r.err != nil && age > keysLast {
+			r.keys.Store(nil)
+		}
+	}
+	return func() { <-r.lock }, nil
+}
+
+// metadata returns the discovery document that came with the keys.
+func (r *remote) metadata(ctx context.Context) (*metadata, error) {
+	if now := r.keys.Load(); now.age() <= keysFresh {
+		return &now.provider, nil
+	}
+	unlock, err := r.renew(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if now := r.keys.Load(); now != nil {
+		return &now.provider, nil
+	}
+	return nil, r.explain(errSignature)
 }
 
 // explain replaces err with the last fetch error if verification failed for lack of keys.

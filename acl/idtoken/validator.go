@@ -75,6 +75,18 @@ func (v *Validator) Reach(ctx context.Context) error {
 
 // Prove verifies a token and returns the identity it asserts.
 func (v *Validator) Prove(ctx context.Context, text string) (*acl.VerifiedIdentity, error) {
+	if v.cfg.oidc { // a bare token would skip the nonce and PKCE
+		return nil, errors.New(`an auth method of type oidc takes no bearer token: use "consul login -type=oidc" or the web UI`)
+	}
+	all, err := v.verify(ctx, text)
+	if err != nil {
+		return nil, err
+	}
+	return v.mapClaims(all)
+}
+
+// verify returns the claims of a valid token.
+func (v *Validator) verify(ctx context.Context, text string) (claims, error) {
 	switch {
 	case text == "":
 		return nil, errors.New("missing jwt")
@@ -98,7 +110,7 @@ func (v *Validator) Prove(ctx context.Context, text string) (*acl.VerifiedIdenti
 	if err := v.validateClaims(&known); err != nil {
 		return nil, fmt.Errorf("error validating claims: %w", err)
 	}
-	return v.mapClaims(all)
+	return all, nil
 }
 
 // validateClaims checks the issuer, audience and validity period.
@@ -130,6 +142,8 @@ func (v *Validator) validateClaims(c *jwt.Claims) error {
 		return err
 	}
 	switch bound := v.cfg.BoundAudiences; {
+	case v.cfg.oidc:
+		return v.cfg.validateIDToken(c)
 	case len(bound) == 0 && len(c.Audience) > 0:
 		// The token may be for another application.
 		return errors.New("audience claim found in JWT but no audiences are bound: set BoundAudiences in the auth method")

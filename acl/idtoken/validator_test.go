@@ -261,7 +261,7 @@ func TestFetchedKeys(t *testing.T) {
 	p.broken.Store(true)
 	age := func(d time.Duration) {
 		v.remote.lastFetch = time.Now().Add(-d)
-		v.remote.keys.Store(&keySet{v.remote.keys.Load().keys, v.remote.lastFetch})
+		v.remote.keys.Store(&keySet{keys: v.remote.keys.Load().keys, at: v.remote.lastFetch})
 	}
 	age(keysFresh + time.Second)
 	if _, err := v.Prove(t.Context(), two.sign(t, map[string]any{"exp": end})); err != nil {

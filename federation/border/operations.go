@@ -82,7 +82,7 @@ func classOf(operation string) class {
 		rpc.ACLMethodList.Name, rpc.ACLBindingSet.Name, rpc.ACLBindingDelete.Name, rpc.ACLBindingGet.Name,
 		rpc.ACLBindingList.Name, rpc.TSIGList.Name, rpc.Promote.Name, rpc.ChangePreview.Name,
 		rpc.CARoots.Name, rpc.CASign.Name, rpc.CAConfigGet.Name, rpc.CAConfigSet.Name, rpc.CASecondary.Name, rpc.CAForget.Name,
-		rpc.CADropRoots.Name:
+		rpc.CADropRoots.Name, rpc.OIDCOffers.Name, rpc.OIDCBegin.Name, rpc.OIDCFinish.Name:
 		return closed
 		// Agents use these operations among themselves.
 	case rpc.CatalogSync.Name, rpc.ExternalTake.Name, rpc.ExternalReport.Name, rpc.PoolPing.Name, rpc.PoolConnected.Name,

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"encoding/json"
 	"net/http"
 
 	"consul.internal/acl"
@@ -43,8 +44,20 @@ func (a logins) methods(w http.ResponseWriter, r *http.Request) (any, error) {
 	return list, nil
 }
 
-func (a logins) setMethod(r *http.Request, m *acl.AuthMethod, update bool) (any, error) {
-	out, err := rpc.Call(r.Context(), a.Caller, rpc.ACLMethodSet, &rpc.ACLMethodSetRequest{ACLWrite: write(r), Set: *m, Update: update})
+// methodBody is an auth method, and a field of Consul's that the servers refuse for the type oidc.
+type methodBody struct {
+	acl.AuthMethod
+	extra struct{ TokenNameFormat string }
+}
+
+func (b *methodBody) UnmarshalJSON(data []byte) error {
+	_ = json.Unmarshal(data, &b.extra) // the other types accept any value
+	return json.Unmarshal(data, &b.AuthMethod)
+}
+
+func (a logins) setMethod(r *http.Request, b *methodBody, update bool) (any, error) {
+	in := &rpc.ACLMethodSetRequest{ACLWrite: write(r), Set: b.AuthMethod, Update: update, TokenNameFormat: b.extra.TokenNameFormat}
+	out, err := rpc.Call(r.Context(), a.Caller, rpc.ACLMethodSet, in)
 	if err != nil {
 		return nil, failed(err)
 	}
@@ -52,7 +65,7 @@ func (a logins) setMethod(r *http.Request, m *acl.AuthMethod, update bool) (any,
 }
 
 func (a logins) createMethod(_ http.ResponseWriter, r *http.Request) (any, error) {
-	in := new(acl.AuthMethod)
+	in := new(methodBody)
 	if err := decode(r, "AuthMethod", in); err != nil {
 		return nil, err
 	}
@@ -77,7 +90,7 @@ func (a logins) method(w http.ResponseWriter, r *http.Request) (any, error) {
 	case http.MethodDelete:
 		return a.remove(r, rpc.ACLMethodDelete, name)
 	}
-	in := new(acl.AuthMethod)
+	in := new(methodBody)
 	if err := decode(r, "AuthMethod", in); err != nil {
 		return nil, err
 	}

@@ -46,6 +46,8 @@ func Routes(b *edge.Base) []edge.Route {
 		edge.Get("/v1/acl/binding-rules", l.bindings),
 		edge.On("/v1/acl/binding-rule/", l.binding, http.MethodGet, http.MethodPut, http.MethodDelete).TakesObject(binding),
 		edge.On("/v1/acl/login", l.login, http.MethodPost).Takes(edge.Consuls[loginBody](fields.Warn)),
+		edge.On("/v1/acl/oidc/auth-url", l.authURL, http.MethodPost).Takes(edge.Consuls[authURLBody](fields.Refuse)),
+		edge.On("/v1/acl/oidc/callback", l.callback, http.MethodPost).Takes(edge.Consuls[callbackBody](fields.Refuse)),
 		edge.On("/v1/acl/logout", l.logout, http.MethodPost).Takes(edge.Bare()),
 	}
 	all = append(all, legacyRoutes(a)...)

@@ -63,7 +63,7 @@ func tokenRow(t *acl.Token) aclRow {
 		notes = append(notes, "until "+when(*t.ExpirationTime))
 	}
 	if t.AuthMethod != "" {
-		notes = append(notes, "by "+t.AuthMethod)
+		notes = append(notes, strings.TrimSpace(t.Name+" by "+t.AuthMethod))
 	}
 	row.Note = strings.Join(notes, ", ")
 	return row

@@ -48,11 +48,19 @@ func (a *app) withCookie(r *http.Request) *http.Request {
 	return r
 }
 
-func (a *app) setCookie(c *call, secret string) {
-	cookie := &http.Cookie{
-		Name: tokenCookie, Value: secret, Path: a.path, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: c.r.TLS != nil,
+// setToken stores a pasted token, or with "" forgets the token.
+func (c *call) setToken(secret string) {
+	c.setCookie(tokenCookie, secret, false)
+	if _, err := c.r.Cookie(createdCookie); err == nil {
+		c.setCookie(createdCookie, "", false)
 	}
-	if secret == "" {
+}
+
+func (c *call) setCookie(name, value string, secure bool) {
+	cookie := &http.Cookie{
+		Name: name, Value: value, Path: c.path, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: secure || c.r.TLS != nil,
+	}
+	if value == "" {
 		cookie.MaxAge = -1
 	}
 	http.SetCookie(c.w, cookie)
@@ -62,8 +70,11 @@ func (a *app) setCookie(c *call, secret string) {
 type loginData struct {
 	Failed string
 	Next   string
+	Offers []rpc.OIDCOffer
 	Token  *acl.Token // the user's token
 	Names  []string   // names of the token's policies and roles
+	// MustLogOut hides the forms, because another login would leave the button's token valid.
+	MustLogOut bool
 }
 
 func loginPage(c *call, pg *page) error {
@@ -71,8 +82,11 @@ func loginPage(c *call, pg *page) error {
 	d := &loginData{Next: c.next(c.q.Get("next")), Failed: map[string]string{
 		"unknown": "This token is not valid. Enter the SecretID of a token, not its AccessorID.",
 		"failed":  "The token could not be checked because the servers do not answer. Try again.",
+		"logout":  "This browser has forgotten your token, but the servers could not delete it. It stays valid until it expires.",
 	}[c.q.Get("failed")]}
-	pg.Data = d
+	if pg.Data = d; c.Settings().ACLs {
+		d.Offers = c.offers()
+	}
 	if edge.OwnToken(c.r) == "" {
 		return nil
 	}
@@ -81,19 +95,22 @@ func loginPage(c *call, pg *page) error {
 		d.Failed = "Your token does not exist any more."
 		return nil
 	}
-	pg.Title, d.Token = "Logged in", out.Token
+	pg.Title, d.Token, d.MustLogOut = "Logged in", out.Token, c.hasCreatedToken()
 	for _, l := range append(append([]acl.Link(nil), out.Token.Policies...), out.Token.Roles...) {
 		d.Names = append(d.Names, l.Name)
 	}
 	return nil
 }
 
-// user returns a display name for the request's token: the token's description, or else the start of its accessor ID. It returns ""
+// user returns a display name for the request's token: its name, its description, or the start of its accessor ID. It returns ""
 // if the agent does not accept the token.
 func (c *call) user(pg *page) string {
 	who, err := c.Principal(c.r)
 	if err != nil {
 		return ""
+	}
+	if who.Name != "" {
+		return shorten(who.Name, shortText)
 	}
 	if !pg.outage() && !pg.serverless {
 		ctx, cancel := context.WithTimeout(c.r.Context(), userTimeout)
@@ -127,11 +144,12 @@ func (a *app) post(c *call) (any, error) {
 		return nil, err
 	}
 	switch {
+	case c.dc == ".login" && c.r.PostForm.Has("method"):
+		return c.beginSignOn()
 	case c.dc == ".login":
 		return a.login(c)
 	case c.dc == ".logout":
-		a.setCookie(c, "")
-		return c.redirect(a.path)
+		return c.logOut()
 	case cmp.Or(edge.Target(c.r).Datacenter, c.dc) != c.dc:
 		return nil, edge.BadRequest("a form acts on the datacenter in its path, but ?dc or ?datacenter names another: leave that out")
 	case c.section() == "kv":
@@ -174,6 +192,6 @@ func (a *app) login(c *call) (any, error) {
 	default:
 		return again("failed")
 	}
-	a.setCookie(c, secret)
+	c.setToken(secret)
 	return c.redirect(next)
 }

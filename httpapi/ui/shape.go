@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fields"
 	"consul.internal/internal/shape"
@@ -37,6 +38,9 @@ func checkAddress(r *http.Request, q url.Values) error {
 	}
 	if strings.HasSuffix(r.URL.Path, "/lookups") && q.Has("brief") { // it has all names of a preview
 		most *= 4
+	}
+	if strings.HasSuffix(r.URL.Path, acl.CallbackPath) { // a provider's code can be long, and no page repeats it
+		return nil
 	}
 	if len(q.Encode()) > most {
 		return edge.BadRequest(fmt.Sprintf("the parameters of this web page may have at most %d bytes; shorten the search", most))

@@ -94,6 +94,9 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	if r.Method == http.MethodPost {
 		return a.post(c)
 	}
+	if r.URL.Path == c.callbackPath() {
+		return c.finishSignOn()
+	}
 	switch parts[0] {
 	case ".login":
 		c.dc, c.at = a.Settings().Datacenter, []string{".login"}

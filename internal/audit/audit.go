@@ -38,7 +38,9 @@ type Deps struct {
 	// Accessor returns the accessor ID for a token secret, or "" if there is no such token.
 	// It may have to query a server.
 	Accessor func(ctx context.Context, secret string) string
-	Log      *zap.Logger
+	// Name returns the name of a token that Accessor has just resolved, or "". It is optional, and does not wait.
+	Name func(secret string) string
+	Log  *zap.Logger
 	// Dropped is called with the number of lines that were not written.
 	Dropped func(n uint64)
 }
@@ -131,6 +133,7 @@ type payload struct {
 
 type auth struct {
 	Accessor   string `json:"accessor_id"`
+	Name       string `json:"name,omitempty"`
 	Key        string `json:"tsig_key,omitempty"`
 	Invitation string `json:"invitation,omitempty"`
 }
@@ -164,18 +167,20 @@ const (
 	askPause   = 5 * time.Second
 )
 
-// who returns the accessor ID for secret, or "" if the lookup times out or is skipped.
-func (l *Log) who(ctx context.Context, secret string) string {
+// who describes the token with a secret. The result is empty if the lookup times out or is skipped.
+func (l *Log) who(ctx context.Context, secret string) (a auth) {
 	if time.Now().UnixNano() < l.slow.Load() {
-		return ""
+		return a
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
 	defer cancel()
-	accessor := l.deps.Accessor(ctx, secret)
+	if a.Accessor = l.deps.Accessor(ctx, secret); a.Accessor != "" && l.deps.Name != nil {
+		a.Name = bounded(l.deps.Name(secret))
+	}
 	if ctx.Err() != nil {
 		l.slow.Store(time.Now().Add(askPause).UnixNano())
 	}
-	return accessor
+	return a
 }
 
 func bounded(s string) string {
@@ -203,7 +208,7 @@ func (l *Log) Begin(r *http.Request, secret string) *Entry {
 	}
 	now := time.Now()
 	e := &Entry{l, secret, event{now, "audit", payload{
-		ID: id, Version: "1", Type: "HTTPEvent", Timestamp: now, Auth: auth{Accessor: l.who(r.Context(), secret)},
+		ID: id, Version: "1", Type: "HTTPEvent", Timestamp: now, Auth: l.who(r.Context(), secret),
 		Request: request{
 			Operation: bounded(r.Method), Endpoint: bounded(Path(r.URL.Path, secret)),
 			Query: bounded(queryOf(r.URL)), RemoteAddr: r.RemoteAddr,
@@ -224,7 +229,7 @@ func (e *Entry) End(status int) {
 	took := e.e.CreatedAt.Sub(e.e.Payload.Timestamp)
 	e.e.Payload.Stage = "OperationComplete"
 	if e.e.Payload.Auth.Accessor == "" { // handling the request may have resolved the token
-		e.e.Payload.Auth.Accessor = e.l.who(context.Background(), e.secret)
+		e.e.Payload.Auth = e.l.who(context.Background(), e.secret)
 	}
 	e.e.Payload.Response = &response{Status: strconv.Itoa(status), Duration: milliseconds(took)}
 	e.write()
@@ -292,8 +297,20 @@ func queryOf(u *url.URL) string {
 	if err != nil {
 		return "<unreadable>"
 	}
-	if q.Has("token") {
-		q.Set("token", hidden)
+	return Query(u.Path, q)
+}
+
+// Query encodes the parameters of a request without their secrets. It modifies q. Other requests than the return from an identity
+// provider use "state" as a filter.
+func Query(path string, q url.Values) string {
+	secrets := []string{"token"}
+	if q.Has("code") || strings.Contains(path, "/oidc/") {
+		secrets = append(secrets, "code", "state")
+	}
+	for _, name := range secrets {
+		if q.Has(name) {
+			q.Set(name, hidden)
+		}
 	}
 	return q.Encode()
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -194,6 +195,15 @@ func TestPathHasNoSecrets(t *testing.T) {
 	} {
 		if got := audit.Path(path, secret); got != want {
 			t.Errorf("%s: %s, want %s", path, got, want)
+		}
+	}
+}
+
+func TestQueryHidesTheSecretsOfALogin(t *testing.T) {
+	for address, hides := range map[string]bool{"/ui/oidc/callback?state=XYZ": true, "/x?code=XYZ&state=XYZ": true, "/ui/dc1/nodes?state=XYZ": false} {
+		u, _ := url.Parse(address)
+		if got := audit.Query(u.Path, u.Query()); strings.Contains(got, "XYZ") == hides {
+			t.Errorf("Query(%s) = %s, want it hidden: %t", address, got, hides)
 		}
 	}
 }

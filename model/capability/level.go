@@ -42,9 +42,11 @@ const (
 	Threshold Level = 9
 	// Renames adds conditions to registrations and deregistrations, and moves the services of a renamed agent to its new name.
 	Renames Level = 10
+	// SignOn adds auth methods of type oidc. An earlier release would show their secrets to acl:read.
+	SignOn Level = 11
 
 	// Latest is the level of this release.
-	Latest = Renames
+	Latest = SignOn
 )
 
 // IsUnsupported reports whether l is known, and belongs to a release for which version.IsUnsupported holds.
@@ -63,6 +65,8 @@ func (l Level) Release() string {
 		return "0.4.0"
 	case l <= Threshold:
 		return "0.5.0"
+	case l <= Renames:
+		return "0.6.0"
 	}
-	return "0.6.0"
+	return "0.7.0"
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"consul.internal/acl"
-	"consul.internal/acl/idtoken"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
@@ -28,9 +27,15 @@ func (o *loginOps) setMethod(ctx context.Context, in *rpc.ACLMethodSetRequest) (
 	if err := o.prepareMethod(&m, in.Update); err != nil {
 		return nil, err
 	}
-	p, err := newVerifier(&m)
-	if v, ok := p.(*idtoken.Validator); ok && err == nil {
+	if m.Type == acl.MethodOIDC && in.TokenNameFormat != "" {
+		return nil, fault.Newf(fault.Invalid, "Invalid Auth Method: tokens of type oidc get the person's name: leave TokenNameFormat out")
+	}
+	p, err := o.newVerifier(&m)
+	if v, ok := p.(interface{ Reach(context.Context) error }); ok && err == nil {
 		err = v.Reach(ctx)
+	}
+	if s, ok := p.(*signOn); ok && err == nil {
+		err = o.refuseMixUp(ctx, m.Name, s)
 	}
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "Invalid Auth Method: %w", err)
@@ -64,10 +69,11 @@ func (o *loginOps) prepareMethod(m *acl.AuthMethod, update bool) error {
 			"Invalid Auth Method: type \"aws-iam\" is not part of this version: "+
 				"use \"jwt\" or \"kubernetes\" with the tokens of service accounts")
 	case m.Type == acl.MethodOIDC:
-		return fault.Newf(fault.Invalid,
-			"Invalid Auth Method: type \"oidc\" is not part of the free product: use \"jwt\" with the ID tokens of the same provider")
+		if err := o.admitOIDC(); err != nil {
+			return err
+		}
 	default:
-		return fault.Newf(fault.Invalid, "Invalid Auth Method: Type should be one of: [jwt kubernetes]")
+		return fault.Newf(fault.Invalid, "Invalid Auth Method: Type should be one of: [jwt kubernetes oidc]")
 	}
 	switch {
 	case m.MaxTokenTTL != 0 && (m.MaxTokenTTL < shortestToken || m.MaxTokenTTL > longestToken):
@@ -103,6 +109,7 @@ func (o *loginOps) method(ctx context.Context, in *rpc.ACLGetRequest) (*rpc.ACLM
 		if out.Method = acls.Method(in.Name); out.Method == nil {
 			return 0, fault.Newf(fault.NotFound, "Requested auth method does not exist: ACL not found")
 		}
+		out.Method = o.shownTo(in.Target, out.Method)
 		return index, nil
 	})
 }
@@ -110,9 +117,21 @@ func (o *loginOps) method(ctx context.Context, in *rpc.ACLGetRequest) (*rpc.ACLM
 func (o *loginOps) methods(ctx context.Context, in *rpc.ACLListRequest) (*rpc.ACLMethodsReply, error) {
 	out := new(rpc.ACLMethodsReply)
 	return out, o.readACLs(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (index uint64, _ error) {
-		index, out.Methods = o.Store.State().ACLs(ws).Methods()
+		index, all := o.Store.State().ACLs(ws).Methods()
+		out.Methods = slices.Clone(all)
+		for i, m := range all {
+			out.Methods[i] = o.shownTo(in.Target, m)
+		}
 		return index, nil
 	})
+}
+
+// shownTo hides the client secret of a method unless the request's token has acl:write.
+func (o *loginOps) shownTo(t rpc.Target, m *acl.AuthMethod) *acl.AuthMethod {
+	if o.authorize(t, acl.ACL, "", acl.Write) != nil {
+		return m.Redacted()
+	}
+	return m
 }
 
 // setBinding creates or replaces a binding rule.

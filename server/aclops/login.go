@@ -35,9 +35,12 @@ type verifier interface {
 }
 
 // newVerifier returns the verifier for a method's type and configuration.
-func newVerifier(m *acl.AuthMethod) (verifier, error) {
-	if m.Type == acl.MethodKubernetes {
+func (o *loginOps) newVerifier(m *acl.AuthMethod) (verifier, error) {
+	switch m.Type {
+	case acl.MethodKubernetes:
 		return kubernetes.New(m.Config)
+	case acl.MethodOIDC:
+		return o.newSignOn(m)
 	}
 	cfg, err := idtoken.ReadConfig(m.Config)
 	if err != nil {
@@ -68,7 +71,7 @@ func (o *loginOps) verifierOf(m *acl.AuthMethod) (cachedVerifier, error) {
 	if j, ok := o.verifiers[m.Name]; ok && j.index == m.ModifyIndex {
 		return j, nil
 	}
-	p, err := newVerifier(m)
+	p, err := o.newVerifier(m)
 	if err != nil {
 		return cachedVerifier{}, fault.Newf(fault.Invalid, "auth method %q: %w", m.Name, err)
 	}
@@ -139,14 +142,19 @@ func (o *loginOps) login(ctx context.Context, in *rpc.ACLLoginRequest) (*rpc.ACL
 	if t.Description, err = loginDescription(in.Meta); err != nil {
 		return nil, err
 	}
+	return o.issue(ctx, m, t, m.MaxTokenTTL)
+}
+
+// issue completes and stores the token of a login. With a ttl of 0 it never expires.
+func (o *loginOps) issue(ctx context.Context, m *acl.AuthMethod, t *acl.Token, ttl time.Duration) (_ *rpc.ACLTokenReply, err error) {
 	for _, id := range []*string{&t.AccessorID, &t.SecretID} {
 		if *id, err = uuid.GenerateUUID(); err != nil {
 			return nil, fault.Newf(fault.Unavailable, "could not generate the ID of the login's token: %w", err)
 		}
 	}
 	t.CreateTime = time.Now().UTC().Truncate(time.Second) // the raft log stores times in whole seconds
-	if m.MaxTokenTTL > 0 {
-		end := t.CreateTime.Add(m.MaxTokenTTL).Truncate(time.Second)
+	if ttl > 0 {
+		end := t.CreateTime.Add(ttl).Truncate(time.Second)
 		t.ExpirationTime = &end
 	}
 	t.Seal()

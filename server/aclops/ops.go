@@ -2,6 +2,9 @@
 package aclops
 
 import (
+	"context"
+	"net"
+
 	"consul.internal/acl"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
@@ -14,10 +17,10 @@ type Ops struct {
 	deps Deps
 }
 
-// Deps gives Ops access to the primary datacenter's tokens.
 type Deps struct {
 	Replicator *replication.Replicator
-	Primary    *acl.Resolver // for tokens that are not replicated; nil if ACLs are disabled
+	Primary    *acl.Resolver                                            // for tokens that are not replicated; nil if ACLs are disabled
+	Dial       func(ctx context.Context, addr string) (net.Conn, error) // reaches identity providers
 }
 
 // New returns an Ops, and registers its handlers with b.
@@ -52,5 +55,8 @@ func New(b *backend.Backend, deps Deps) *Ops {
 	backend.Handle(b, rpc.ACLBindingList, l.bindings)
 	backend.Handle(b, rpc.ACLLogin, l.login)
 	backend.Handle(b, rpc.ACLLogout, l.logout)
+	backend.Handle(b, rpc.OIDCOffers, l.offers)
+	backend.Handle(b, rpc.OIDCBegin, l.begin)
+	backend.Handle(b, rpc.OIDCFinish, l.finish)
 	return s
 }

@@ -48,7 +48,7 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 		return nil, fault.Newf(fault.NotFound, "ACL not found")
 	}
 	policies := token.Grants(now).Policies
-	said := acl.Resolution{Accessor: token.AccessorID, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
+	said := acl.Resolution{Accessor: token.AccessorID, Name: token.Name, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
 	return &rpc.ACLResolveReply{Resolution: said}, nil
 }
 

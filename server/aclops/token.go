@@ -1,6 +1,7 @@
 package aclops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -186,6 +187,12 @@ func prepareTokenUpdate(t *acl.Token, ttl time.Duration, now state.ACLs) error {
 	}
 	t.AccessorID, t.SecretID, t.AuthMethod = old.AccessorID, old.SecretID, old.AuthMethod
 	t.CreateTime, t.ExpirationTime = old.CreateTime, old.ExpirationTime
+	if m := now.Method(old.AuthMethod); m != nil && m.Type == acl.MethodOIDC {
+		if cmp.Or(t.Name, old.Name) != old.Name {
+			return fault.Newf(fault.Invalid, "the Name of token %s comes from the identity provider, and cannot be changed", t.AccessorID)
+		}
+		t.Name = old.Name
+	}
 	return nil
 }
 

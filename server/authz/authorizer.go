@@ -88,7 +88,9 @@ type Identity struct {
 }
 
 func (b *Identity) principal() *acl.Principal {
-	return &acl.Principal{Authorizer: b.Auth, Accessor: b.Token.AccessorID, Ends: b.Token.ExpirationTime, Rules: b.Rules, Remote: b.remote}
+	return &acl.Principal{
+		Authorizer: b.Auth, Accessor: b.Token.AccessorID, Name: b.Token.Name, Ends: b.Token.ExpirationTime, Rules: b.Rules, Remote: b.remote,
+	}
 }
 
 // version identifies the ACL state and default policy from which permissions were computed.
@@ -206,7 +208,7 @@ func (r *Authorizer) authenticateAtPrimary(ctx context.Context, secret string) (
 	if err := cmp.Or(r.Blocked(secret), err); err != nil {
 		return nil, err
 	}
-	token := &acl.Token{AccessorID: b.Accessor, SecretID: secret, ExpirationTime: b.Ends}
+	token := &acl.Token{AccessorID: b.Accessor, SecretID: secret, Name: b.Name, ExpirationTime: b.Ends}
 	return &Identity{token, b.Authorizer, b.Rules, b.Policies(), b.Remote}, nil
 }
 

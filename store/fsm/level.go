@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"consul.internal/acl"
 	"consul.internal/model/capability"
 	"consul.internal/model/configentry"
 )
@@ -11,6 +12,9 @@ import (
 func (f *FSM) LevelFor(t Type, body any) capability.Level {
 	if c, ok := body.(*ChangeObject); ok {
 		return max(f.commands[t].level, c.Object.Level)
+	}
+	if c, ok := body.(*ChangeLogin); ok && c.Method != nil && c.Method.Type == acl.MethodOIDC {
+		return capability.SignOn
 	}
 	c, ok := body.(*ChangeConfig)
 	switch {

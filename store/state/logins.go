@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/capability"
 )
 
 const (
@@ -18,11 +19,21 @@ const (
 
 func methodTable() table {
 	return table{
-		record: func() any { return new(acl.AuthMethod) },
+		record: func() any { return new(acl.AuthMethod) }, rowLevel: methodLevel,
 		schema: &memdb.TableSchema{Name: tableMethods, Indexes: indexSchemas(
 			newIndex(primary, true, func(m *acl.AuthMethod) (string, bool) { return idKey(m.Name), true }),
 		)},
 	}
+}
+
+// methodLevel returns the capability level that a server needs for the stored auth methods.
+func methodLevel(tx *memdb.Txn) capability.Level {
+	for m := range withPrefix[*acl.AuthMethod](tx, tableMethods, primary, "") {
+		if m.Type == acl.MethodOIDC {
+			return capability.SignOn
+		}
+	}
+	return capability.First
 }
 
 func bindingTable() table {

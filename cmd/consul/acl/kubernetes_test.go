@@ -46,6 +46,10 @@ func TestKubernetesLogin(t *testing.T) {
 	run(t, 0, "acl", "binding-rule", "create", "-method", "pods", "-bind-type", "service",
 		"-bind-name", "${serviceaccount.name}", "-selector", "serviceaccount.namespace == prod")
 	t.Setenv("CONSUL_HTTP_TOKEN", "")
+	out := run(t, 1, "login", "-method", "pods", "-bearer-token-file", "pod", "-token-sink-file", "pod/consul.token")
+	if !strings.Contains(out, "the token was deleted") {
+		t.Errorf("a login whose token cannot be written: %s", out)
+	}
 	run(t, 0, "login", "-method", "pods", "-bearer-token-file", "pod", "-token-sink-file", "consul.token")
 	if out := run(t, 0, "acl", "token", "read", "-self", "-token-file", "consul.token"); !strings.Contains(out,
 		"shop (Datacenters: all)") || field(t, out, "Auth Method") != "pods" {

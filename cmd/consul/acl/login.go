@@ -11,30 +11,39 @@ import (
 	"consul.internal/internal/hclconf"
 )
 
-func loginCommand(a *command.App) *command.Command {
-	c := a.New("consul login -method NAME -bearer-token-file FILE -token-sink-file FILE [options]", "Logs in with an auth method",
-		`Exchanges a bearer token, such as a JWT, for an ACL token, and writes the ACL
-token's secret to a file.
+const defaultCallback = "localhost:8550"
 
+func loginCommand(a *command.App) *command.Command {
+	c := a.New("consul login -method NAME -token-sink-file FILE [options]", "Logs in with an auth method",
+		`Exchanges a bearer token, such as a JWT, for an ACL token, and writes the ACL
+token's secret to a file. With -type=oidc, you log in with a browser instead.
+
+    $ consul login -type=oidc -method company -token-sink-file consul.token
     $ consul login -method ci -bearer-token-file jwt -token-sink-file consul.token
     $ consul acl token read -self -token-file consul.token
     $ consul logout -token-file consul.token`).WithClient(true)
 	method := c.Flags.String("method", "", "Name of the auth method.")
 	bearer := c.Flags.String("bearer-token-file", "", "File with the bearer token, such as a JWT.")
 	sink := c.Flags.String("token-sink-file", "", "File that the secret of the ACL token is written to.")
-	kind := c.Flags.String("type", "", "Type of the auth method. Optional.")
+	kind := c.Flags.String("type", "", "Type of the auth method. Only oidc must be given.")
+	listen := c.Flags.String("oidc-callback-listen-addr", defaultCallback, "With -type=oidc, the loopback address to which the browser returns.")
 	var meta command.List
 	c.Flags.Var(&meta, "meta", "KEY=VALUE that is added to the description of the token. May be given more than once.")
 	return c.DoWithClient(func(client *api.Client) error {
+		inBrowser := *kind == "oidc"
 		switch {
 		case *method == "":
 			return c.UsageError("Missing required '-method' flag")
-		case *kind != "" && *kind != "jwt" && *kind != "kubernetes":
-			return command.Failure("Logging in by %q is not part of this version: use a method of type jwt or kubernetes", *kind)
+		case *kind != "" && *kind != "jwt" && *kind != "kubernetes" && !inBrowser:
+			return command.Failure("Logging in by %q is not part of this version: use a method of type jwt, kubernetes or oidc", *kind)
 		case *sink == "":
 			return c.UsageError("Missing required '-token-sink-file' flag")
-		case *bearer == "":
-			return c.UsageError("Missing required '-bearer-token-file' flag")
+		case inBrowser && *bearer != "":
+			return c.UsageError("-bearer-token-file cannot be used with -type=oidc")
+		case !inBrowser && *listen != defaultCallback:
+			return c.UsageError("-oidc-callback-listen-addr can only be used with -type=oidc")
+		case !inBrowser && *bearer == "":
+			return c.UsageError("Missing required '-bearer-token-file' flag; to log in with a browser, add -type=oidc")
 		}
 		in := &api.ACLLoginParams{AuthMethod: *method, Meta: map[string]string{}}
 		for _, m := range meta {
@@ -44,6 +53,13 @@ token's secret to a file.
 			}
 			in.Meta[key] = value
 		}
+		if inBrowser {
+			t, err := loginInBrowser(c, client, in, *listen)
+			if err = saveLogin(c, client, t, err, *sink); err == nil {
+				c.Say("You are logged in. The token is in %s.", *sink)
+			}
+			return err
+		}
 		text, err := hclconf.ReadFile(*bearer)
 		if err != nil {
 			return err
@@ -52,14 +68,25 @@ token's secret to a file.
 			return command.Failure("No bearer token found in %s: write the JWT or the service account token into that file", *bearer)
 		}
 		t, _, err := client.ACL().Login(in, c.Write())
-		if err != nil {
-			return command.Failure("Error logging in: %v", err)
-		}
-		if err := durable.WriteFile(*sink, []byte(t.SecretID)); err != nil {
-			return command.Failure("Error writing token to file sink: %v", err)
-		}
-		return nil
+		return saveLogin(c, client, t, err, *sink)
 	})
+}
+
+// saveLogin writes the token of a login to a file, or returns the login's failure. It deletes a token that it cannot write.
+func saveLogin(c *command.Command, client *api.Client, t *api.ACLToken, failure error, sink string) error {
+	if failure != nil {
+		return command.Failure("Error logging in: %v", failure)
+	}
+	err := durable.WriteFile(sink, []byte(t.SecretID))
+	if err == nil {
+		return nil
+	}
+	own := c.Write()
+	own.Token = t.SecretID
+	if _, kept := client.ACL().Logout(own); kept != nil {
+		return command.Failure("Error writing token to file sink: %v; the token %s stays valid until it is deleted or expires: %v", err, t.AccessorID, kept)
+	}
+	return command.Failure("Error writing token to file sink: %v; the token was deleted, so log in again", err)
 }
 
 func logoutCommand(a *command.App) *command.Command {

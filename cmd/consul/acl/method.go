@@ -132,7 +132,7 @@ func methodCreate(a *command.App) *command.Command {
         -kubernetes-host https://k8s.example:6443 \
         -kubernetes-ca-cert @ca.crt -kubernetes-service-account-jwt @token`).WithClient(true)
 	flags := newMethodFlags(c)
-	kind := c.Flags.String("type", "", "Type of the auth method: jwt or kubernetes.")
+	kind := c.Flags.String("type", "", "Type of the auth method: jwt, kubernetes or oidc.")
 	meta := c.Flags.Bool("meta", false, "Also print the indexes.")
 	f := formatFlag(c)
 	return c.DoWithClient(func(client *api.Client) error {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"consul.internal/acl"
 	"consul.internal/internal/snapfile"
 	"consul.internal/model/capability"
 	"consul.internal/model/configentry"
@@ -27,6 +28,11 @@ func (n needs) add(rec snapfile.Record) {
 		n["TSIG keys"] = capability.Zones
 	case "objects":
 		n["data of the enrolment"] = capability.Continuity
+	case "acl-auth-methods":
+		var m struct{ Type string }
+		if rec.Decode(&m) == nil && m.Type == acl.MethodOIDC {
+			n["auth methods of type oidc"] = capability.SignOn
+		}
 	case "cluster":
 		var c struct{ Promotion *struct{} }
 		if rec.Decode(&c) == nil && c.Promotion != nil {

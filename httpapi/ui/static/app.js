@@ -6,6 +6,7 @@ import { keyboard } from "./keyboard.js";
 import { copy } from "./copy.js";
 import { editor } from "./editor.js";
 import { highlight } from "./highlight.js";
+import { offers } from "./offers.js";
 import { palette } from "./palette.js";
 import { record } from "./record.js";
 import { times } from "./times.js";
@@ -16,6 +17,7 @@ keyboard();
 palette();
 copy();
 record();
+offers();
 
 function decorate(root) {
   times(root);

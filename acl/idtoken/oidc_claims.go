@@ -1,0 +1,130 @@
+package idtoken
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/go-jose/go-jose/v4/jwt"
+)
+
+// claims is the JSON object in a token.
+type claims map[string]any
+
+func (c claims) text(name string) string {
+	text, _ := c[name].(string) // "" for any other type
+	return text
+}
+
+// validateIDToken makes the checks of OpenID Connect Core, section 3.1.3.7, that the type jwt does not make.
+func (c *Config) validateIDToken(t *jwt.Claims) error {
+	untrusted := func(audience string) bool {
+		return audience != c.OIDCClientID && !slices.Contains(c.BoundAudiences, audience)
+	}
+	switch {
+	case t.Expiry == nil || t.IssuedAt == nil || t.Subject == "":
+		return errors.New("it lacks one of the claims exp, iat and sub")
+	case !t.Audience.Contains(c.OIDCClientID):
+		return errors.New("its audience does not include OIDCClientID")
+	case slices.ContainsFunc(t.Audience, untrusted):
+		return errors.New("it has a further audience: add that to BoundAudiences if you trust it")
+	case len(c.BoundAudiences) > 0 && !slices.ContainsFunc(c.BoundAudiences, t.Audience.Contains):
+		return errors.New("its audience includes none of BoundAudiences")
+	}
+	return nil
+}
+
+// validateLogin checks that a valid token belongs to this login.
+func (c *Client) validateLogin(all claims, a Attempt) error {
+	switch {
+	case all.text("nonce") != a.Nonce:
+		return errors.New("its nonce is not that of this login")
+	case all["azp"] != nil && all.text("azp") != c.cfg.OIDCClientID:
+		return errors.New("its authorized party (azp) is not OIDCClientID")
+	case len(c.cfg.OIDCACRValues) > 0 && !slices.Contains(c.cfg.OIDCACRValues, all.text("acr")):
+		return errors.New("its claim acr is not one of OIDCACRValues")
+	}
+	return nil
+}
+
+// addUserInfo adds the claims that the ID token lacks. A provider may keep all but sub out of the token (OpenID Connect Core, section 5.4).
+// A failure counts only if a mapped claim is missing, because binding rules can test for its absence.
+func (c *Client) addUserInfo(ctx context.Context, all claims, endpoint, accessToken string) error {
+	mapped := slices.AppendSeq(slices.Collect(maps.Keys(c.cfg.ClaimMappings)), maps.Keys(c.cfg.ListClaimMappings))
+	needed := slices.ContainsFunc(mapped, func(claim string) bool { return claimAt(all, claim) == nil })
+	if endpoint == "" || (!needed && all.text("email") != "") {
+		return nil
+	}
+	more, err := c.userInfo(ctx, endpoint, accessToken)
+	switch {
+	case err != nil && !needed:
+		return nil
+	case err != nil:
+		return err
+	case more.text("sub") != all.text("sub"): // section 5.3.2
+		return errors.New("they belong to another subject than the ID token")
+	case all["email"] == nil:
+		delete(all, "email_verified") // an address and its mark must have one source
+	case all.text("email") != more.text("email"):
+		delete(more, "email_verified")
+	}
+	for name, value := range more {
+		if all[name] == nil {
+			all[name] = value
+		}
+	}
+	return nil
+}
+
+func (c *Client) userInfo(ctx context.Context, endpoint, accessToken string) (more claims, _ error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint, http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+accessToken)
+	resp, err := c.direct.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("it has returned the status %d", resp.StatusCode)
+	}
+	if strings.HasPrefix(resp.Header.Get("Content-Type"), "application/jwt") {
+		return nil, errors.New("they are signed or encrypted, which is not supported: let the provider send this client plain JSON")
+	}
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxDocument)).Decode(&more)
+	return more, err
+}
+
+// person returns the name under which a login's changes appear. People can often choose their other names themselves, so those are
+// followed by the subject. They are cut so that the history still shows the subject.
+func (c claims) person() string {
+	const longest, longestChosen = 255, 34
+	verified, _ := scalarText(c["email_verified"]) // some providers send a string
+	chosen := cmp.Or(c.text("preferred_username"), c.text("email"), c.text("name"))
+	switch {
+	case verified == "true" && c.text("email") != "":
+		return printable(c.text("email"), longest)
+	case chosen == "":
+		return printable(c.text("sub"), longest)
+	}
+	return fmt.Sprintf("%s (%s)", printable(chosen, longestChosen), printable(c.text("sub"), longest))
+}
+
+func printable(text string, bytes int) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}, strings.ToValidUTF8(text[:min(len(text), bytes)], ""))
+}

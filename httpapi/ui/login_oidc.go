@@ -1,0 +1,156 @@
+package ui
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
+	"consul.internal/rpc"
+)
+
+// A login at an identity provider passes two pages that forward the browser at once. The first is needed because the content security
+// policy lets no form lead to another site. The second is needed because a browser withholds the strict cookie from every redirect that
+// another site has begun.
+
+const (
+	// pendingCookie begins the name of the cookie that binds a login to its browser. Each login has its own, so two tabs do not clash.
+	pendingCookie = "consul_ui_login_"
+	// createdCookie has the hash of a token that the button has created, and that logging out therefore deletes.
+	createdCookie = "consul_ui_created"
+	// primaryTimeout limits the wait for the primary's auth methods, which a script adds to the page, and for a logout.
+	primaryTimeout = 5 * time.Second
+	// maxNext keeps the cookies of several abandoned logins within the header limit of a proxy.
+	maxNext = 256
+)
+
+// passage is the data of the page in between.
+type passage struct {
+	Title, Problem string
+	To, Button     string
+	Method, Next   string // for another try
+	Theme, Base    string
+}
+
+// offers returns the auth methods that get a button. Without servers there is none, and the login by token remains.
+func (c *call) offers() []rpc.OIDCOffer {
+	in, timeout := &rpc.OIDCOffersRequest{OfPrimary: c.q.Has("primary")}, userTimeout
+	if in.OfPrimary {
+		timeout = primaryTimeout
+	}
+	ctx, cancel := context.WithTimeout(c.r.Context(), timeout)
+	defer cancel()
+	out, err := rpc.Call(ctx, c.Caller, rpc.OIDCOffers, in)
+	if err != nil {
+		return nil
+	}
+	return out.Offers
+}
+
+func (c *call) callbackPath() string { return strings.TrimSuffix(c.path, "/") + acl.CallbackPath }
+
+// beginSignOn sends the browser to the provider.
+func (c *call) beginSignOn() (any, error) {
+	method, next := c.r.PostForm.Get("method"), c.next(c.r.PostForm.Get("next"))
+	if len(url.QueryEscape(next)) > maxNext {
+		next = c.path
+	}
+	origin := cmp.Or(c.r.Header.Get("Origin"), c.origin()) // the header is right behind a reverse proxy too
+	in := &rpc.OIDCBeginRequest{AuthMethod: method, RedirectURI: origin + c.callbackPath(), ClientNonce: rand.Text()}
+	if err := c.unblocked("/v1/acl/oidc/auth-url"); err != nil {
+		return c.failSignOn(err, next)
+	}
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.OIDCBegin, in)
+	if err != nil {
+		return c.failSignOn(err, next)
+	}
+	secure := strings.HasPrefix(in.RedirectURI, "https:")
+	pending := url.Values{"method": {method}, "nonce": {in.ClientNonce}, "next": {next}, "secure": {strconv.FormatBool(secure)}}
+	c.setPending(out.State, pending.Encode(), acl.LoginTime, secure)
+	return c.pass(http.StatusOK, passage{Title: "Logging in", To: out.AuthURL, Button: "Continue at your provider"})
+}
+
+func (c *call) setPending(state, value string, lasts time.Duration, secure bool) {
+	http.SetCookie(c.w, &http.Cookie{
+		Name: pendingCookie + sum([]byte(state)), Value: value, Path: c.callbackPath(), MaxAge: int(lasts / time.Second),
+		HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: secure,
+	})
+}
+
+// finishSignOn serves the browser's return from the provider.
+func (c *call) finishSignOn() (any, error) {
+	state := c.q.Get("state")
+	cookie, err := c.r.Cookie(pendingCookie + sum([]byte(state)))
+	if err != nil {
+		return c.failSignOn(fault.Newf(fault.Denied, "this login has expired, was used, or began in another browser: log in again"), c.path)
+	}
+	pending, _ := url.ParseQuery(cookie.Value) // the leader refuses a login with a missing part
+	next, secure := c.next(pending.Get("next")), pending.Get("secure") == "true"
+	c.setPending(state, "", -time.Second, secure)
+	if c.q.Has("error") {
+		return c.failSignOn(fault.Newf(fault.Denied, "the provider has answered %.100q: %.300s", c.q.Get("error"), c.q.Get("error_description")), next)
+	}
+	if err := c.unblocked("/v1/acl/oidc/callback"); err != nil {
+		return c.failSignOn(err, next)
+	}
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.OIDCFinish, &rpc.OIDCFinishRequest{
+		AuthMethod: pending.Get("method"), ClientNonce: pending.Get("nonce"), State: state, Code: c.q.Get("code"), Issuer: new(c.q.Get("iss")),
+	})
+	if err != nil {
+		return c.retrySignOn(err, pending.Get("method"), next)
+	}
+	c.setCookie(tokenCookie, out.Token.SecretID, secure)
+	c.setCookie(createdCookie, sum([]byte(out.Token.SecretID)), secure)
+	return c.pass(http.StatusOK, passage{Title: "Logged in", To: next, Button: "Continue"})
+}
+
+func (c *call) failSignOn(err error, next string) (any, error) { return c.retrySignOn(err, "", next) }
+
+// retrySignOn shows why a login has failed. With a method, one click begins it again.
+func (c *call) retrySignOn(err error, method, next string) (any, error) {
+	return c.pass(edge.StatusOf(err), passage{Title: "The login has failed", Problem: err.Error(), Method: method, Next: next})
+}
+
+// pass sends the page in between. It has no layout, whose links would repeat the code. A Referer has at most the origin.
+func (c *call) pass(status int, p passage) (any, error) {
+	h := c.w.Header()
+	h.Set("Content-Type", "text/html; charset=utf-8")
+	h.Set("Referrer-Policy", "strict-origin")
+	if p.To != "" {
+		h.Set("Refresh", "0; url="+p.To)
+	}
+	var b bytes.Buffer
+	p.Theme, p.Base = themeOf(c.r), c.path
+	err := c.templates["login"].ExecuteTemplate(&b, "passage", p)
+	return edge.WithCode(status, edge.Raw(b.Bytes())), err
+}
+
+// hasCreatedToken reports whether the button has created the browser's token.
+func (c *call) hasCreatedToken() bool {
+	created, err := c.r.Cookie(createdCookie)
+	return err == nil && created.Value == sum([]byte(edge.OwnToken(c.r)))
+}
+
+// logOut forgets the token. A pasted token may be in use elsewhere, so only one that the button has created is deleted.
+func (c *call) logOut() (any, error) {
+	secret, to := edge.OwnToken(c.r), c.path
+	if c.hasCreatedToken() {
+		ctx, cancel := context.WithTimeout(c.r.Context(), primaryTimeout)
+		defer cancel()
+		in := &rpc.ACLLogoutRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: secret}}}
+		if _, err := rpc.Call(ctx, c.Caller, rpc.ACLLogout, in); err != nil && !errors.Is(err, fault.UnknownToken) {
+			to += ".login?failed=logout"
+		}
+	}
+	c.setToken("")
+	return c.redirect(to)
+}
