@@ -1,7 +1,7 @@
 # Other people's programs against the agent.
 
 # make interop NAME=x runs the target interop-x. Without NAME it runs these, which leaves out the long build of Traefik.
-INTEROP_DEFAULT := api mesh prometheus metrics keys dns ui identity nomad vault haproxy \
+INTEROP_DEFAULT := api mesh prometheus metrics keys dns ui oidc identity nomad vault haproxy \
 	migration steering proxies federation records resolver containers updates external kubernetes address terraform ansible
 INTEROP_NAMES := $(sort $(shell sed -n 's/^interop-\([a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST)))
 # Only the command line counts, because some systems have the host's name in the environment variable NAME.
@@ -34,6 +34,9 @@ interop-mesh-traefik: build ### have Traefik with connectAware connect into the 
 
 interop-ui: build ### open the web UI in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
 	@$(WITH_BINARY) GO=$(GO) scripts/interop-ui.sh
+
+interop-oidc: build ### log in at a real OpenID provider with Chromium, consul login and the Go client (root; needs npm)
+	@$(WITH_BINARY) GO=$(GO) scripts/interop-oidc.sh
 
 interop-identity: build ### have OpenSSL, go-spiffe and HAProxy judge the mesh's certificates through a rotation (needs haproxy)
 	@GO=$(GO) scripts/interop-identity.sh rotation $(BINARY)

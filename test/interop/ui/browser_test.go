@@ -30,7 +30,7 @@ const elementKey = "element-6066-11e4-a52e-4f735466cecf"
 
 // newBrowser starts a driver and a window. At its end the test fails if the browser's
 // console has messages.
-func newBrowser(t *testing.T, dark bool, width, height int) *browser {
+func newBrowser(t *testing.T, dark bool, width, height int, flags ...string) *browser {
 	t.Helper()
 	port := harness.Port(t)
 	harness.Serve(t, exec.Command("chromedriver", "--port="+port))
@@ -51,7 +51,7 @@ func newBrowser(t *testing.T, dark bool, width, height int) *browser {
 	if dark {
 		args = append(args, "--force-dark-mode", "--blink-settings=preferredColorScheme=0")
 	}
-	options := map[string]any{"args": args}
+	options := map[string]any{"args": append(args, flags...)}
 	if width < 500 { // a window cannot be this narrow, but an emulated phone can
 		options["mobileEmulation"] = map[string]any{"deviceMetrics": map[string]any{"width": width, "height": height, "pixelRatio": 2.0}}
 	}
