@@ -75,6 +75,7 @@ const (
 	reverseStream
 	waitStream
 	lookupStream
+	loginStream
 )
 
 // generator returns the nth generator of a workload. It draws nothing from w.random, so that a new workload leaves the draws of saved

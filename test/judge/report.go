@@ -25,6 +25,7 @@ const (
 	G16         Promise = "G16"         // a server drops a history only for a majority or an operator, and saves it first
 	R7          Promise = "R7"          // a confirmed drain has arrived
 	Lookups     Promise = "lookups"     // a complete report omits no lookup at a present member
+	Logins      Promise = "logins"      // a login at a provider gives one token, which has a name and an end
 	Stillness   Promise = "stillness"   // no server refuses, stops or gives way without a second history or a peers.json
 	Leftovers   Promise = "leftovers"   // no session outlives its TTL, and no subscription its agent
 	Locks       Promise = "locks"       // no lock has two holders, and a lock ends with its session, its check or its node

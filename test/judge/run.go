@@ -132,6 +132,9 @@ func (w *world) run() {
 	if w.layout.Surveyed {
 		w.startLookups(plain, &users)
 	}
+	if w.layout.SignOn {
+		w.startLogins(plain, &users)
+	}
 	w.startPrograms(ctx, &users)
 	w.startRegistrations(ctx, &users)
 	time.Sleep(warmUp)
