@@ -1,7 +1,6 @@
 package acl
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,30 +57,12 @@ func (p *VerifiedIdentity) selector(text string) (match func() (bool, error), er
 		return nil, err
 	}
 	if p.Person != "" {
-		if err := p.requireMapped(text); err != nil {
+		if err := p.checkClaims(text); err != nil {
 			return nil, err
 		}
 	}
 	f, err := filter.NewRedirected[claimsOrEmpty](text, p.redirectAbsent)
 	return func() (bool, error) { return f.Match(claimsOrEmpty{Value: p.Value, List: p.List}) }, err
-}
-
-// requireMapped refuses a selector with a claim that the auth method does not map, because `x not in list.gruops` would match
-// everybody. Methods of type jwt have always accepted such a selector.
-func (p *VerifiedIdentity) requireMapped(text string) (unmapped error) {
-	_, err := filter.NewRedirected[claims](text, func(path []string) []string {
-		if len(p.redirectAbsent(path)) < 2 {
-			return path
-		}
-		_, isValue := p.Value[path[1]]
-		_, isList := p.List[path[1]]
-		if (path[0] == "value" && !isValue) || (path[0] == "list" && !isList) {
-			unmapped = fmt.Errorf("the auth method maps no claim to %q: correct the selector, ClaimMappings or ListClaimMappings",
-				strings.Join(path, "."))
-		}
-		return path
-	})
-	return cmp.Or(err, unmapped)
 }
 
 // redirectAbsent maps the selector path of a claim that the JWT lacks to the empty field NoValue or NoList. Without the mapping,

@@ -206,7 +206,7 @@ func (w *rewriter) expression(e grammar.Expression, s scope) error {
 	case *grammar.MatchExpression:
 		return w.match(e, w.redirected(e.Selector.Path, s), s)
 	case *grammar.CollectionExpression:
-		return w.collection(e, w.redirected(e.Selector.Path, s), s)
+		return w.collection(e, s)
 	}
 	return fmt.Errorf("bug: the filter contains an expression of the unsupported type %T; please report this", e)
 }
@@ -258,21 +258,21 @@ func (w *rewriter) match(e *grammar.MatchExpression, path []string, s scope) err
 	return nil
 }
 
-func (w *rewriter) collection(e *grammar.CollectionExpression, path []string, s scope) error {
-	list, _, err := s.resolve(path)
-	t := s.typeOf(path)
+func (w *rewriter) collection(e *grammar.CollectionExpression, s scope) error {
+	list, _, err := s.resolve(e.Selector.Path)
+	t := s.typeOf(e.Selector.Path)
 	isCollection := t != nil && (t.Kind() == reflect.Slice || t.Kind() == reflect.Map)
 	if err != nil || list > 0 || !isCollection {
 		return fmt.Errorf("Selector %q is not valid", e.Selector.String())
 	}
-	end := w.absent(path, s, e.Op == grammar.CollectionOpAll)
+	end := w.absent(e.Selector.Path, s, e.Op == grammar.CollectionOpAll)
 	defer func() { w.WriteString(end) }()
 	if e.Op == grammar.CollectionOpAll {
 		w.WriteString("(all ")
 	} else {
 		w.WriteString("(any ")
 	}
-	w.selector(path)
+	w.selector(e.Selector.Path)
 	b := e.NameBinding
 	switch b.Mode {
 	case grammar.CollectionBindDefault:

@@ -3,7 +3,7 @@ package filter
 // Redirect maps a selector path in a filter expression to the path that is actually compared.
 type Redirect func(path []string) []string
 
-// NewRedirected is like New, but passes each selector through redirect. Selectors
+// NewRedirected is like New, but passes the selector of each comparison through redirect. Selectors
 // that begin with a variable of "any" or "all" stay as they are.
 func NewRedirected[T any](expr string, redirect Redirect) (*Filter[T], error) {
 	return newFilter[T](expr, redirect)

@@ -179,7 +179,7 @@ func (o *loginOps) finish(ctx context.Context, in *rpc.OIDCFinishRequest) (*rpc.
 	t, err := o.newLoginToken(m, who)
 	if errors.Is(err, fault.Denied) {
 		if s.unbound.Allow(logEvery) {
-			o.Log.Warn("no binding rule matches a person; check the selectors, the claim mappings and OIDCScopes",
+			o.Log.Warn("no binding rule grants a person a right; check the selectors, the bound policies and roles, and OIDCScopes",
 				zap.String("auth_method", m.Name), zap.String("person", who.Person))
 		}
 		return nil, fault.Newf(fault.Denied, "the provider has confirmed you as %s, but no binding rule of the auth method %s grants you a right: "+

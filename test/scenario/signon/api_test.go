@@ -154,10 +154,13 @@ func TestUnmappedClaimGrantsNothing(t *testing.T) {
 			_, _, err := root.BindingRuleCreate(&api.ACLBindingRule{AuthMethod: "company", Selector: selector, BindType: "service", BindName: "web"}, nil)
 			return err
 		}
-		for _, selector := range []string{`guests not in list.gruops`, `value.groups != guests`, `all list.gruops as g { g != "guests" }`} {
+		for _, selector := range []string{
+			`guests not in list.gruops`, `guests not in list`, `value.groups != guests`, `all list.gruops as g { g != "guests" }`,
+		} {
 			s.WantRefusal(bind(selector), "maps no claim")
 		}
-		s.Must(bind(`guests not in list.groups`), bind(""))
+		s.WantRefusal(bind(`a in list.groups and list.groups == ops`), `write "ops" in list.groups`)
+		s.Must(bind(`guests not in list.groups`), bind(`groups in list and list.groups is not empty`), bind(""))
 		harness.Good(s.logIn(nil))(t)
 		config := s.Config(callback)
 		delete(config, "ListClaimMappings")
