@@ -49,12 +49,7 @@ func (a *app) withCookie(r *http.Request) *http.Request {
 }
 
 // setToken stores a pasted token, or with "" forgets the token.
-func (c *call) setToken(secret string) {
-	c.setCookie(tokenCookie, secret, false)
-	if _, err := c.r.Cookie(createdCookie); err == nil {
-		c.setCookie(createdCookie, "", false)
-	}
-}
+func (c *call) setToken(secret string) { c.setCookie(tokenCookie, secret, false) }
 
 func (c *call) setCookie(name, value string, secure bool) {
 	cookie := &http.Cookie{

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,8 +26,11 @@ import (
 const (
 	// pendingCookie begins the name of the cookie that binds a login to its browser. Each login has its own, so two tabs do not clash.
 	pendingCookie = "consul_ui_login_"
-	// createdCookie has the hash of a token that the button has created, and that logging out therefore deletes.
-	createdCookie = "consul_ui_created"
+	// createdCookie begins the name of a cookie with a token that the button has created, and that logging out therefore deletes. Each
+	// token has its own, because the return from the provider cannot see the strict cookie of a login in another tab.
+	createdCookie = "consul_ui_created_"
+	// maxCreated limits the tokens that one request deletes.
+	maxCreated = 32
 	// primaryTimeout limits the wait for the primary's auth methods, which a script adds to the page, and for a logout.
 	primaryTimeout = 5 * time.Second
 	// maxNext keeps the cookies of several abandoned logins within the header limit of a proxy.
@@ -73,6 +77,9 @@ func (c *call) beginSignOn() (any, error) {
 	if err != nil {
 		return c.failSignOn(err, next)
 	}
+	if c.hasCreatedToken() {
+		c.dropTokens() // an expired token, or one that this login replaces
+	}
 	secure := strings.HasPrefix(in.RedirectURI, "https:")
 	pending := url.Values{"method": {method}, "nonce": {in.ClientNonce}, "next": {next}, "secure": {strconv.FormatBool(secure)}}
 	c.setPending(out.State, pending.Encode(), acl.LoginTime, secure)
@@ -109,7 +116,7 @@ func (c *call) finishSignOn() (any, error) {
 		return c.retrySignOn(err, pending.Get("method"), next)
 	}
 	c.setCookie(tokenCookie, out.Token.SecretID, secure)
-	c.setCookie(createdCookie, sum([]byte(out.Token.SecretID)), secure)
+	c.setCookie(createdCookie+sum([]byte(out.Token.SecretID)), out.Token.SecretID, secure)
 	return c.pass(http.StatusOK, passage{Title: "Logged in", To: next, Button: "Continue"})
 }
 
@@ -136,21 +143,28 @@ func (c *call) pass(status int, p passage) (any, error) {
 
 // hasCreatedToken reports whether the button has created the browser's token.
 func (c *call) hasCreatedToken() bool {
-	created, err := c.r.Cookie(createdCookie)
-	return err == nil && created.Value == sum([]byte(edge.OwnToken(c.r)))
+	_, err := c.r.Cookie(createdCookie + sum([]byte(edge.OwnToken(c.r))))
+	return err == nil
 }
 
-// logOut forgets the token. A pasted token may be in use elsewhere, so only one that the button has created is deleted.
-func (c *call) logOut() (any, error) {
-	secret, to := edge.OwnToken(c.r), c.path
-	if c.hasCreatedToken() {
-		ctx, cancel := context.WithTimeout(c.r.Context(), primaryTimeout)
-		defer cancel()
-		in := &rpc.ACLLogoutRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: secret}}}
-		if _, err := rpc.Call(ctx, c.Caller, rpc.ACLLogout, in); err != nil && !errors.Is(err, fault.UnknownToken) {
-			to += ".login?failed=logout"
-		}
+// dropTokens makes the browser forget its tokens, and reports whether one of the button's tokens stays valid. A pasted token may be in
+// use elsewhere, so it is not deleted.
+func (c *call) dropTokens() (remains bool) {
+	ctx, cancel := context.WithTimeout(c.r.Context(), primaryTimeout)
+	defer cancel()
+	created := slices.DeleteFunc(c.r.Cookies(), func(k *http.Cookie) bool { return !strings.HasPrefix(k.Name, createdCookie) || k.Value == "" })
+	for _, cookie := range created[:min(len(created), maxCreated)] {
+		_, err := rpc.Call(ctx, c.Caller, rpc.ACLLogout, &rpc.ACLLogoutRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: cookie.Value}}})
+		remains = remains || (err != nil && !errors.Is(err, fault.UnknownToken))
+		c.setCookie(cookie.Name, "", false)
 	}
 	c.setToken("")
-	return c.redirect(to)
+	return remains
+}
+
+func (c *call) logOut() (any, error) {
+	if c.dropTokens() {
+		return c.redirect(c.path + ".login?failed=logout")
+	}
+	return c.redirect(c.path)
 }

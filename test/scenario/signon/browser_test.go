@@ -79,6 +79,20 @@ func TestButton(t *testing.T) {
 	})
 }
 
+func TestLogoutAfterSeveralTabs(t *testing.T) {
+	withSite(t, func(t *testing.T, s site) {
+		b := s.browser("fra1", lab.URL)
+		b.do(b.click(), 200, "Logged in")
+		for _, back := range []string{b.click(), b.click()} {
+			b.do(back, 200, "Logged in")
+		}
+		b.do("POST /ui/.logout", 303, "")
+		if _, left := s.Nodes["fra1"].Send(s.Root, "GET /v1/acl/tokens?authmethod=company"); strings.TrimSpace(left) != "[]" || len(b.cookies) > 0 {
+			t.Errorf("the logout has left the tokens %s and the cookies %v", left, b.cookies)
+		}
+	})
+}
+
 func TestOtherSites(t *testing.T) {
 	withSite(t, func(t *testing.T, s site) {
 		s.create("fra-only", "")
