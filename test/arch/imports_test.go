@@ -38,17 +38,18 @@ var (
 		{[]string{""}, []string{"daemon"}, "only cmd/consul starts an agent"},
 		{[]string{""}, []string{"test/aclmatrix", "test/conformance", "test/judge", "test/cluster", "test/memnet",
 			"test/released", "test/rig", "test/harness", "cmd/consul/commandtest", "test/servertest",
-			"test/stubs", "test/lab", "test/printed"}, "they serve tests"},
+			"test/stubs", "test/lab", "test/printed", "test/provider"}, "they serve tests"},
 	}
 	// exempt lists packages to which a rule for all packages ("") does not apply.
 	exempt = map[string][]string{
-		"daemon":       {"cmd/consul", "test/judge", "test/lab"},
-		"test/judge":   {"test/simrun", "test/simulate", "test/mutate"},
-		"test/rig":     {"test/cluster"},
-		"test/memnet":  {"test/judge", "test/lab"},
-		"test/lab":     {"test/judge", "test/stress"},
-		"test/harness": {"test/rig", "test/interop/lab", "test/summary", "test/stubs", "test/lab"},
-		"test/stubs":   {"test/servertest"},
+		"daemon":        {"cmd/consul", "test/judge", "test/lab"},
+		"test/judge":    {"test/simrun", "test/simulate", "test/mutate"},
+		"test/rig":      {"test/cluster"},
+		"test/memnet":   {"test/judge", "test/lab", "test/provider"},
+		"test/provider": {"test/judge"},
+		"test/lab":      {"test/judge", "test/stress", "test/provider"},
+		"test/harness":  {"test/rig", "test/interop/lab", "test/summary", "test/stubs", "test/lab", "test/provider"},
+		"test/stubs":    {"test/servertest"},
 	}
 )
 
