@@ -12,6 +12,9 @@ var defaultsText []byte
 //go:embed dev.hcl
 var devText []byte
 
+//go:embed samples/consul.d/agent.hcl
+var packagedText []byte
+
 // defaultFile returns defaults.hcl, decoded.
 func defaultFile() file {
 	f, _ := builtin("defaults.hcl", defaultsText)

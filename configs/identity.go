@@ -1,6 +1,8 @@
 package configs
 
 import (
+	"errors"
+	"strconv"
 	"strings"
 
 	"consul.internal/internal/fault"
@@ -26,16 +28,45 @@ func (r *resolver) identity(s *Settings) {
 	}
 }
 
+// identityRemedy says how to change a key that is part of an enrolled machine's identity. It returns "" for other keys.
+func identityRemedy(key string) string {
+	switch key {
+	case "domain":
+		return "the domain of an enrolled cluster is permanent, so use alt_domain for a second one"
+	case "node_name", "datacenter", "server":
+		return "to change it, revoke the machine and enrol it again"
+	}
+	return ""
+}
+
+// CheckIdentity returns an error for the keys in the files that contradict an identity. A flag may supply a key that the files lack.
+func (s *Settings) CheckIdentity(id *trust.Identity) error {
+	return errors.Join(s.contradictions(id, true)...)
+}
+
+func (s *Settings) contradictions(id *trust.Identity, onlySet bool) (errs []error) {
+	check := func(key string, agrees bool, enrolled string) {
+		if _, set := s.where[key]; !agrees && (set || !onlySet) {
+			errs = append(errs, fault.Newf(fault.Invalid, "%sthis machine is enrolled with %s = %s: restore that value; %s",
+				(&findings{where: s.where}).at(key), key, enrolled, identityRemedy(key)))
+		}
+	}
+	self := &id.Self
+	check("node_name", self.Name == s.Node.Name, strconv.Quote(self.Name))
+	check("datacenter", self.Site.Datacenter == s.Node.Datacenter, strconv.Quote(self.Site.Datacenter))
+	check("server", self.Server == s.Server.Enabled, strconv.FormatBool(self.Server))
+	check("domain", strings.EqualFold(id.Ledger.Domain, strings.Trim(s.DNS.Domain, ".")), strconv.Quote(id.Ledger.Domain))
+	return errs
+}
+
 // WithIdentity returns the settings of an enrolled agent, or an error if the files describe a different machine than the identity does.
 //
 // A server without bootstrap_expect expects all enrolled servers of its site.
 // The first server thus starts a cluster only while it is the only one, and does not start a second cluster after its data_dir was emptied.
 func (s *Settings) WithIdentity(id *trust.Identity) (*Settings, error) {
 	self := &id.Self
-	if self.Name != s.Node.Name || self.Site.Datacenter != s.Node.Datacenter || self.Server != s.Server.Enabled ||
-		!strings.EqualFold(id.Ledger.Domain, strings.Trim(s.DNS.Domain, ".")) {
-		return nil, fault.Newf(fault.Invalid, "this machine is enrolled with node_name = %q, datacenter = %q, server = %t and domain = %q: "+
-			"set these keys, or revoke the machine and enrol it again", self.Name, self.Site.Datacenter, self.Server, id.Ledger.Domain)
+	if err := errors.Join(s.contradictions(id, false)...); err != nil {
+		return nil, err
 	}
 	adoptedSite := id.Ledger.Adopted && !id.NewSite
 	configured := s.Server.Bootstrap || s.Server.BootstrapExpect > 0

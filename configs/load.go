@@ -95,6 +95,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 		return nil, nil, invalid(joinProblems(l.errs), len(l.errs) > l.passing)
 	}
 	l.implied()
+	l.warnOverridden()
 	found := &findings{where: l.where, checkOnly: in.CheckOnly, warnings: l.warnings}
 	r := &resolver{
 		findings: found, f: &l.merged, host: host, dev: in.Dev, sources: in.paths(), moveTo: to,
@@ -121,14 +122,15 @@ func invalid(err error, mistake bool) error {
 
 // loader merges configuration sources into a single file struct.
 type loader struct {
-	in       *Input
-	opts     hclconf.Options
-	merged   file
-	texts    []sourceText      // the text of every loaded source, in order
-	where    hclconf.Positions // the source that set each key
-	warnings []string
-	errs     []error
-	passing  int // number of errs that may be transient
+	in          *Input
+	opts        hclconf.Options
+	merged      file
+	texts       []sourceText      // the text of every loaded source, in order
+	where       hclconf.Positions // the source that set each key
+	warnings    []string
+	errs        []error
+	passing     int // number of errs that may be transient
+	assignments []assignment
 	// Whether a source sets the legacy keys that implicitly enable ACLs or token replication.
 	olderACL, olderReplication bool
 	comparing                  bool // set by Merge: positions are dropped, and values that cannot be decoded are skipped
@@ -299,7 +301,8 @@ func (l *loader) take(root *hclconf.Node, flags bool) error {
 		}
 		return err
 	}
-	(&merger{set: found, listsFirst: flags}).merge("", reflect.ValueOf(&l.merged).Elem(), reflect.ValueOf(f))
+	assigned := func(key, value string) { l.assignments = append(l.assignments, assignment{key, value, found[key]}) }
+	(&merger{set: found, listsFirst: flags, assigned: assigned}).merge("", reflect.ValueOf(&l.merged).Elem(), reflect.ValueOf(f))
 	maps.Copy(l.where, found)
 	return nil
 }

@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 
@@ -12,6 +13,8 @@ type merger struct {
 	set hclconf.Positions // the keys that the later source sets
 	// listsFirst prepends the new source's list items instead of appending, as documented for flags.
 	listsFirst bool
+	// assigned, which may be nil, gets each value that replaces the earlier one.
+	assigned func(key, value string)
 }
 
 // merge merges src into dst, both of which are a file struct or the same field of one. Scalars
@@ -39,7 +42,7 @@ func (m *merger) merge(path string, dst, src reflect.Value) {
 		switch {
 		case src.IsNil():
 		case dst.IsNil() || dst.Elem().Kind() != reflect.Struct:
-			dst.Set(src)
+			m.assign(path, dst, src)
 		default:
 			joined := reflect.New(dst.Type().Elem()) // merge into a copy, leaving both original structs unmodified
 			joined.Elem().Set(dst.Elem())
@@ -68,7 +71,14 @@ func (m *merger) merge(path string, dst, src reflect.Value) {
 		dst.Set(out)
 	default:
 		if _, set := m.set[path]; set {
-			dst.Set(src)
+			m.assign(path, dst, src)
 		}
+	}
+}
+
+func (m *merger) assign(key string, dst, src reflect.Value) {
+	dst.Set(src)
+	if value := reflect.Indirect(src); m.assigned != nil && value.Kind() != reflect.Struct {
+		m.assigned(key, fmt.Sprint(value))
 	}
 }

@@ -50,11 +50,9 @@ func checkIdentity(s *configs.Settings) error {
 		return nil
 	}
 	id, err := identity.Load(s.Paths.IdentityDir)
-	if err == nil {
-		_, err = s.WithIdentity(id)
-	}
 	if err != nil {
 		return &fault.KeyError{Key: "identity_dir", Err: err}
 	}
-	return nil
+	_, err = s.WithIdentity(id)
+	return err
 }

@@ -208,15 +208,12 @@ func (c *Config) validateNames(bad func(key, format string, args ...any)) {
 	}
 }
 
-// maxDomain is the maximum length of a domain. A longer one leaves no room for names below it.
-const maxDomain = 128
-
 // checkDomain returns an error if s is not a valid zone name. A leading and a trailing dot are
 // allowed.
 func checkDomain(s string) error {
 	name := strings.TrimSuffix(strings.TrimPrefix(s, "."), ".")
-	if len(s) > maxDomain {
-		return fmt.Errorf("the domain %q is longer than %d bytes", name, maxDomain)
+	if len(s) > catalog.MaxDomain {
+		return fmt.Errorf("the domain %q is longer than %d bytes", name, catalog.MaxDomain)
 	}
 	for label := range strings.SplitSeq(name, ".") {
 		if !catalog.ValidDNSLabel(strings.ReplaceAll(label, "_", "-")) {

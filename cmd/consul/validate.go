@@ -1,11 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 
+	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/agentunit"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
@@ -42,7 +46,7 @@ func validateCommand(a *command.App) *command.Command {
 		for _, w := range warnings {
 			c.Fail("%s", w)
 		}
-		if err := checkAccess(c, settings); err != nil {
+		if err := cmp.Or(checkIdentity(c, settings), checkAccess(c, settings)); err != nil {
 			return err
 		}
 		if os.Geteuid() == 0 { // others cannot read which address the agent has chosen before
@@ -56,6 +60,31 @@ func validateCommand(a *command.App) *command.Command {
 		return nil
 	}
 	return c
+}
+
+// checkIdentity reports the keys that contradict the machine's enrolment. They are errors in the directories of "consul init" and
+// "consul enroll", and warnings elsewhere, because such files may be meant for another machine.
+func checkIdentity(c *command.Command, s *configs.Settings) error {
+	if s.Paths.IdentityDir == "" {
+		return nil
+	}
+	id, err := identity.Inspect(s.Paths.IdentityDir)
+	if err != nil {
+		c.Fail("The files were not compared with the machine's identity: %v%s", err, configs.CheckedHere)
+		return nil
+	}
+	isBeside := func(path string) bool {
+		path, _ = filepath.Abs(path) // "" without a working directory
+		return filepath.Dir(path) == filepath.Dir(s.Paths.IdentityDir)
+	}
+	switch err := s.CheckIdentity(id); {
+	case err == nil:
+	case configs.UnitOf(s.Paths.Config) != "" || slices.ContainsFunc(s.Paths.Config, isBeside):
+		return command.Failure("Config validation failed: %v", err)
+	default:
+		c.Fail("%v%s", err, configs.CheckedHere)
+	}
+	return nil
 }
 
 // checkAccess reports the files that the agent's user cannot use. The reports are errors in the directory of a packaged

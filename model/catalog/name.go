@@ -65,6 +65,9 @@ func CompareFold(a, b string) int {
 	return len(a) - len(b)
 }
 
+// MaxDomain is the maximum length of an agent's domain. A longer one leaves no room for names below it.
+const MaxDomain = 128
+
 // ValidDNSLabel reports whether s is a valid label of a host name (RFC 952, RFC 1123): 1 to 63
 // letters, digits and hyphens, without a hyphen at either end. The catalog accepts other names
 // too, but DNS cannot find them.

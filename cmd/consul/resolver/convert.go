@@ -20,7 +20,7 @@ import (
 
 const (
 	dropIn        = "/etc/systemd/resolved.conf.d/consul.conf"
-	enrolmentFile = configDir + "/enrolment.hcl"
+	enrolmentFile = configDir + "/" + configs.EnrolmentFile
 	resolvedUnit  = "systemd-resolved.service"
 	portLines     = "\nports {\n  dns = 53\n}\n"
 )

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+	"github.com/miekg/dns"
 
 	"consul.internal/cmd/consul/agentunit"
 	"consul.internal/cmd/consul/command"
@@ -46,6 +47,7 @@ type Machine struct {
 
 	say      func(format string, args ...any)
 	outside  func(ctx context.Context, servers []string) outcome
+	ask      func(ctx context.Context, servers []string, name string, qtype uint16) *dns.Msg
 	lacksTCP func(ctx context.Context, domain string) bool     // whether systemd-resolved reaches the agent only over UDP
 	unloaded func(ctx context.Context) condition.Configuration // how the running agent differs from its files
 	portFree func() bool                                       // whether the agent could listen on port 53
@@ -61,7 +63,10 @@ func ThisMachine(app *command.App) *Machine {
 		}
 		return c
 	}
-	return &Machine{Root: "/", Run: run, say: app.Say, outside: askOutside, lacksTCP: resolvedLacksTCP, unloaded: unloaded, portFree: portFree}
+	return &Machine{
+		Root: "/", Run: run, say: app.Say, outside: askOutside, ask: askServers,
+		lacksTCP: resolvedLacksTCP, unloaded: unloaded, portFree: portFree,
+	}
 }
 
 func run(ctx context.Context, program string, args ...string) (string, error) {

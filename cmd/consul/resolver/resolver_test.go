@@ -16,6 +16,7 @@ import (
 
 	"consul.internal/dnsserver/routing"
 	"consul.internal/model/condition"
+	"github.com/miekg/dns"
 )
 
 // These tests cover the decisions. make test-machines covers the real programs.
@@ -46,6 +47,7 @@ func newFake(t *testing.T, initial files, outputs map[string]string) *fake {
 		f.outputs[line] = out
 	}
 	f.Machine = &Machine{
+		ask:  func(context.Context, []string, string, uint16) *dns.Msg { return nil },
 		Root: t.TempDir(), say: t.Logf, outside: func(context.Context, []string) outcome { return found },
 		unloaded: func(context.Context) condition.Configuration { return f.differs },
 		portFree: func() bool { return !f.exists(routing.PortRequest(dataDir)) },

@@ -77,6 +77,9 @@ func (m *Machine) On(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := m.RefuseDomain(ctx, domainOf(s)); err != nil {
+		return fmt.Errorf("%w. Nothing was changed; let the name servers forward that domain to agents instead", err)
+	}
 	want, err := m.plan(ctx, s)
 	if port := routing.PortRequest(dataDir); err == nil && (want[port] != "" || m.exists(port)) {
 		err = m.refuseRestart(ctx)

@@ -15,6 +15,8 @@ import (
 const (
 	// outsideName is reserved by RFC 2606. Where it has no address, NXDOMAIN still shows that a name server was reached.
 	outsideName = "example.com"
+	// privateAddress is the address of privateName.
+	privateAddress = "192.0.2.1"
 	// lookupTimeout is how long a lookup may take, and how long a failing lookup is retried after a change.
 	lookupTimeout = 5 * time.Second
 )
@@ -30,20 +32,27 @@ const (
 
 type outcomes struct{ now, withoutAgent outcome }
 
-// askOutside asks the servers of resolv.conf in turn, as the C library does. Unlike getent, it can tell NXDOMAIN from a failure.
-func askOutside(ctx context.Context, servers []string) outcome {
+// askServers asks the servers of resolv.conf in turn, as the C library does. Unlike getent, it can tell NXDOMAIN from a failure, for
+// which it returns nil.
+func askServers(ctx context.Context, servers []string, name string, qtype uint16) *dns.Msg {
 	client := &dns.Client{Timeout: lookupTimeout}
 	for _, server := range servers {
-		reply, _, err := client.ExchangeContext(ctx, new(dns.Msg).SetQuestion(outsideName+".", dns.TypeA), net.JoinHostPort(server, "53"))
-		switch {
-		case err != nil:
-		case reply.Rcode == dns.RcodeSuccess && len(reply.Answer) > 0:
-			return found
-		case reply.Rcode == dns.RcodeSuccess, reply.Rcode == dns.RcodeNameError:
-			return denied
+		reply, _, err := client.ExchangeContext(ctx, new(dns.Msg).SetQuestion(name+".", qtype), net.JoinHostPort(server, "53"))
+		if err == nil && (reply.Rcode == dns.RcodeSuccess || reply.Rcode == dns.RcodeNameError) {
+			return reply
 		}
 	}
-	return failed
+	return nil
+}
+
+func askOutside(ctx context.Context, servers []string) outcome {
+	switch reply := askServers(ctx, servers, outsideName, dns.TypeA); {
+	case reply == nil:
+		return failed
+	case reply.Rcode == dns.RcodeSuccess && len(reply.Answer) > 0:
+		return found
+	}
+	return denied
 }
 
 // lookUpOutside looks up the external name.
@@ -82,7 +91,7 @@ func (m *Machine) lookUpPrivate(ctx context.Context, domain string) error {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	name := privateName(domain)
-	if out, _ := m.Run(ctx, "getent", "hosts", name+"."); !strings.HasPrefix(out, "192.0.2.1 ") {
+	if out, _ := m.Run(ctx, "getent", "hosts", name+"."); !strings.HasPrefix(out, privateAddress+" ") {
 		return fmt.Errorf(`this machine's programs cannot resolve names under %s ("getent hosts %s" finds nothing), `+
 			`which may be due to the line "hosts" in /etc/nsswitch.conf, or to a fault in "journalctl -u consul -u consul-resolver"`, domain, name)
 	}

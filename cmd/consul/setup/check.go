@@ -20,8 +20,7 @@ import (
 )
 
 // checkNew returns an error unless the machine can become a new agent.
-// The function "allowed" decides which keys the machine's files may contain.
-func (s *setup) checkNew(allowed func(key string) bool) (err error) {
+func (s *setup) checkNew() (err error) {
 	if s.node == "" {
 		if s.node, err = os.Hostname(); err != nil {
 			return err
@@ -30,7 +29,7 @@ func (s *setup) checkNew(allowed func(key string) bool) (err error) {
 	if err := trust.CheckName(s.node); err != nil {
 		return fmt.Errorf("%w, with -node", err)
 	}
-	if err := cmp.Or(s.checkFiles(allowed), s.checkWritable(), s.checkBind()); err != nil {
+	if err := cmp.Or(s.checkFiles(), s.checkWritable(), s.checkBind()); err != nil {
 		return err
 	}
 	if raft := filepath.Join(s.dataDir, "raft"); !s.packaged && exists(raft) { // no unit can stop that server
@@ -49,14 +48,14 @@ func (l *layout) checkWritable() error {
 	return nil
 }
 
-func (l *layout) checkFiles(allowed func(key string) bool) error {
+func (l *layout) checkFiles() error {
 	entries, err := os.ReadDir(l.configDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	for _, e := range entries {
 		path, format := filepath.Join(l.configDir, e.Name()), strings.ToLower(filepath.Ext(e.Name()))
-		isOwn := e.Name() == configName || e.Name() == resolver.ConfigName || (e.Name() == "agent.hcl" && l.hasDefaultServer())
+		isOwn := e.Name() == configs.EnrolmentFile || e.Name() == resolver.ConfigName || (e.Name() == configs.PackagedFile && l.hasDefaultServer())
 		if isOwn || hclconf.Byproduct(path) != "" || (format != ".hcl" && format != ".json") {
 			continue
 		}
@@ -64,22 +63,29 @@ func (l *layout) checkFiles(allowed func(key string) bool) error {
 		if err != nil {
 			return err
 		}
-		if keys = slices.DeleteFunc(keys, allowed); len(keys) > 0 {
+		if keys = slices.DeleteFunc(keys, leavesClusterOpen); len(keys) > 0 {
 			return fmt.Errorf(`this machine is already configured, because %s sets %s: move that file away, `+
 				`or see "An existing cluster" in docs/guides/enrolment.md`, path, strings.Join(keys, ", "))
 		}
 	}
-	// The files may be valid only for a server or a client agent, and the role is not known yet.
-	if len(entries) == 0 || l.validate("server = true") == nil {
-		return nil
-	}
-	return l.validate("server = false")
+	_, err = l.readFiles()
+	return err
 }
 
-func (l *layout) validate(role string) error {
-	keys := []string{role, "bootstrap_expect = 0", fmt.Sprintf("data_dir = %q", l.dataDir)}
-	_, _, err := configs.Resolve(&configs.Input{Files: []string{l.configDir}, Fragments: keys, CheckOnly: true}, configs.SystemHost())
-	return err
+// readFiles returns the settings of the files that exist before the machine is set up.
+func (l *layout) readFiles(keys ...string) (s *configs.Settings, err error) {
+	in := &configs.Input{CheckOnly: true}
+	if exists(l.configDir) {
+		in.Files = []string{l.configDir}
+	}
+	// The files may be valid only for a server or a client agent, and the role may not be known yet.
+	for _, role := range []string{"server = true", "server = false"} {
+		in.Fragments = append([]string{role, "bootstrap_expect = 0", fmt.Sprintf("data_dir = %q", l.dataDir)}, keys...)
+		if s, _, err = configs.Resolve(in, configs.SystemHost()); err == nil {
+			break
+		}
+	}
+	return s, err
 }
 
 // keysOf returns the keys that a file sets to a non-default value.
@@ -92,13 +98,12 @@ func keysOf(path string) ([]string, error) {
 	return defaults.Changed(file), err
 }
 
-// hasDefaultServer reports whether agent.hcl is the packaged default file.
+// hasDefaultServer reports whether agent.hcl describes the package's default server, apart from keys that any agent may have.
 // It compares values, because the comments differ between releases.
 func (l *layout) hasDefaultServer() bool {
-	path := filepath.Join(l.configDir, "agent.hcl")
+	path := filepath.Join(l.configDir, configs.PackagedFile)
 	keys, _ := keysOf(path) // Validate fails too
-	// The file that release 0.3.0 shipped lacks this key.
-	keys = slices.DeleteFunc(keys, func(key string) bool { return key == "ui_config.enabled" })
+	keys = slices.DeleteFunc(keys, leavesClusterOpen)
 	s, _, err := configs.Validate([]string{path}, "", configs.SystemHost())
 	return err == nil && slices.Equal(keys, []string{"bind_addr", "bootstrap_expect", "data_dir", "server"}) &&
 		s.Server.Bootstrap && s.Addresses.Bind.IsLoopback()

@@ -60,7 +60,7 @@ func (r *enrollRun) create(ctx context.Context) (err error) {
 	if r.existing {
 		return r.move(ctx)
 	}
-	if err := r.checkNew(leavesClusterOpen); err != nil {
+	if err := r.checkNew(); err != nil {
 		return err
 	}
 	code, err := r.readInvitation()

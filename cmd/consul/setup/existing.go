@@ -32,7 +32,7 @@ type existingAgent struct {
 }
 
 func (s *setup) readExisting() (*existingAgent, error) {
-	settings, err := s.settings()
+	settings, _, err := s.settings()
 	if err != nil {
 		return nil, err
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 )
 
@@ -29,10 +31,12 @@ token goes into /etc/consul.token, which root's commands then use.
 
     $ sudo consul init -datacenter=fra
 
-The package's default server keeps its data. Any other configuration is refused. A second
-run changes nothing. Add machines with "consul invite"; see docs/guides/enrolment.md.`)
+The package's default server keeps its data. The agent may register the services in its
+files. Files that describe another cluster are refused. A second run changes nothing.
+Add machines with "consul invite"; see docs/guides/enrolment.md.`)
 	r := &initRun{setup: newSetup(c)}
 	c.Flags.StringVar(&r.datacenter, "datacenter", "", "Name of the datacenter. Default: dc1.")
+	c.Flags.StringVar(&r.domain, "domain", "", "DNS domain of all datacenters, which cannot be changed later. Default: consul.")
 	c.Flags.Var(&r.services, "service", "Lets the agent register this service. May be repeated.")
 	c.Flags.StringVar(&r.caFile, "ca", "", "With -existing: PEM file with the cluster's CA, or with an intermediate of it.")
 	c.Flags.StringVar(&r.keyFile, "key", "", "With -existing: PEM file with the private key for -ca.")
@@ -51,11 +55,16 @@ run changes nothing. Add machines with "consul invite"; see docs/guides/enrolmen
 	c.Requires("force", "restore")
 	c.Exclusive("existing", "restore", "datacenter")
 	c.Exclusive("existing", "restore", "service")
+	c.Exclusive("existing", "restore", "domain")
+	c.NonEmpty("domain")
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err
 		}
 		r.datacenter = strings.ToLower(r.datacenter)
+		if err := r.normalizeDomain(); err != nil {
+			return err
+		}
 		uninvited := func(m *trust.Machine) bool { return m.Invitation == "" }
 		if err := r.run(context.Background(), r.create, uninvited); err != nil {
 			return command.Failure("Error: %s", err)
@@ -63,6 +72,19 @@ run changes nothing. Add machines with "consul invite"; see docs/guides/enrolmen
 		return nil
 	}
 	return c
+}
+
+func (r *initRun) normalizeDomain() error {
+	if r.domain == "" {
+		return nil
+	}
+	domain := catalog.Fold(strings.TrimSuffix(strings.TrimPrefix(r.domain, "."), "."))
+	isInvalid := func(label string) bool { return !catalog.ValidDNSLabel(label) || strings.Trim(label, "-") != label }
+	if len(domain) >= catalog.MaxDomain || slices.ContainsFunc(strings.Split(domain, "."), isInvalid) {
+		return command.Failure("Error: -domain is %q: give a host name of fewer than %d bytes, such as svc.corp.example", r.domain, catalog.MaxDomain)
+	}
+	r.domain = domain
+	return nil
 }
 
 func (r *initRun) create(ctx context.Context) error {
@@ -85,7 +107,7 @@ func (r *initRun) create(ctx context.Context) error {
 
 // found sets up the first server of a new federation.
 func (r *initRun) found() error {
-	if err := r.checkNew(func(string) bool { return false }); err != nil {
+	if err := r.checkNew(); err != nil {
 		return err
 	}
 	switch {

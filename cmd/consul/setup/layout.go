@@ -17,17 +17,14 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/configs"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/platform"
 	"consul.internal/model/trust"
 )
 
-const (
-	// configName sorts after the package's agent.hcl, and so overrides it.
-	configName = "enrolment.hcl"
-	// formerPrefix is the name prefix of whatever was moved aside.
-	formerPrefix = "former-"
-)
+// formerPrefix is the name prefix of whatever was moved aside.
+const formerPrefix = "former-"
 
 // layout holds the locations of a machine's files.
 type layout struct {
@@ -100,7 +97,7 @@ func (l *layout) close() {
 	_ = l.lock.Close() // nothing was written
 }
 
-func (l *layout) configFile() string { return filepath.Join(l.configDir, configName) }
+func (l *layout) configFile() string { return filepath.Join(l.configDir, configs.EnrolmentFile) }
 
 // save writes the configuration, and then the identity.
 func (l *layout) save(config string, id *trust.Identity) error {

@@ -19,7 +19,7 @@ import (
 
 // restore sets up the first server of a site that has lost all its servers. The agent restores the archive when it starts.
 func (r *initRun) restore(ctx context.Context) error {
-	if err := r.checkNew(leavesClusterOpen); err != nil {
+	if err := r.checkNew(); err != nil {
 		return err
 	}
 	archive, err := os.Open(r.archive)

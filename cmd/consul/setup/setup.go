@@ -27,6 +27,7 @@ import (
 type setup struct {
 	*command.Command
 	dir, node, bind, datacenter string
+	domain                      string
 	existing, useResolver       bool
 	firstAddress                netip.Addr // see saveFirstAddress
 
@@ -67,12 +68,19 @@ func (s *setup) run(ctx context.Context, create func(context.Context) error, rep
 		return err
 	case s.node != "" && s.node != id.Self.Name, s.datacenter != "" && s.datacenter != id.Self.Site.Datacenter, !repeats(&id.Self):
 		return fmt.Errorf(`this machine is already %s: see "Enrol a machine again" in docs/guides/enrolment.md`, describe(&id.Self))
+	case s.domain != "" && s.domain != id.Ledger.Domain:
+		return fmt.Errorf("this cluster already has the domain %s, which is permanent: set alt_domain for a second one", id.Ledger.Domain)
 	case !exists(s.progressFile) && (!s.packaged || unitIsOn(ctx)):
 		return s.repeat(ctx, id)
 	}
 	if s.useResolver {
 		if err := s.resolver.Refusal(ctx); err != nil {
 			return fmt.Errorf("%w. Nothing was changed; correct that, or leave out -resolver", err)
+		}
+	}
+	if s.domain != "" && isNew && s.packaged && (s.useResolver || s.resolver.IsOn()) {
+		if err := s.resolver.RefuseDomain(ctx, s.domain); err != nil {
+			return fmt.Errorf("%w. Nothing was changed; choose an unused domain, or do without the machine's resolver", err)
 		}
 	}
 	if isNew {
@@ -105,14 +113,13 @@ func describe(m *trust.Machine) string {
 	return fmt.Sprintf("the %s %s of %s %s", role, m.Name, site, m.Site.Datacenter)
 }
 
-// settings returns the agent's configuration.
-func (s *setup) settings() (*configs.Settings, error) {
+// settings returns the agent's configuration, and its warnings.
+func (s *setup) settings() (*configs.Settings, []string, error) {
 	args := []string{"-config-dir=" + s.configDir}
 	if s.packaged {
 		args = append(args, "-data-dir="+s.dataDir) // as the unit does
 	}
-	settings, _, err := configs.Load(args, configs.SystemHost())
-	return settings, err
+	return configs.Load(args, configs.SystemHost())
 }
 
 // install writes the files of a new machine. The parameter "more" is added to the configuration.

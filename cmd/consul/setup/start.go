@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os/exec"
 	"slices"
 	"strings"
@@ -62,9 +63,12 @@ func (s *setup) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	settings, err := s.settings()
+	settings, warnings, err := s.settings()
 	if err != nil {
 		return err
+	}
+	for _, text := range warnings {
+		s.Say("Warning: %s", text)
 	}
 	s.Say("This machine is %s, at %s.", describe(&id.Self), settings.Addresses.AdvertiseLAN)
 	if s.packaged {
@@ -78,7 +82,7 @@ func (s *setup) start(ctx context.Context) error {
 	if err := durable.Remove(s.progressFile); err != nil {
 		return err
 	}
-	s.sayNextSteps(id)
+	s.sayNextSteps(id, settings)
 	return nil
 }
 
@@ -169,7 +173,11 @@ func (s *setup) sayHowToStart(id *trust.Identity, settings *configs.Settings) {
 	}
 }
 
-func (s *setup) sayNextSteps(id *trust.Identity) {
+func (s *setup) sayNextSteps(id *trust.Identity, settings *configs.Settings) {
+	isOpen := func(at netip.AddrPort) bool { return !at.Addr().IsLoopback() }
+	if dns := settings.Addresses.DNS; len(dns) > 0 && !slices.ContainsFunc(dns, isOpen) {
+		s.Say(`DNS listens only on loopback. To change that, see "DNS for other machines" in docs/guides/recipes.md.`)
+	}
 	if id.Management == "" {
 		s.Say(`To check this machine, run "consul doctor".`)
 		return
@@ -177,12 +185,14 @@ func (s *setup) sayNextSteps(id *trust.Identity) {
 	sudo := ""
 	if s.packaged {
 		sudo = "sudo "
-		s.Say("The web UI is at http://127.0.0.1:8500/ui/. Log in with the management token.")
+	}
+	if at := httpAddress(settings); s.packaged && at != "" {
+		s.Say("The web UI is at http://%s/ui/. Log in with the management token.", at)
 	}
 	s.Say(`The management token is in %s. Keep a copy in a safe place.
 
 To add a machine, run one of these commands here, and then "%[2]sconsul enroll" there:
-    %[2]sconsul invite                        # a client agent
+    %[2]sconsul invite -service=NAME          # a client agent that may register this service
     %[2]sconsul invite -server                # one more server
     %[2]sconsul invite -new-datacenter=NAME   # the first server of another datacenter
     %[2]sconsul invite -branch=NAME           # a site that only dials out, and is trusted less`, s.tokenFile, sudo)
