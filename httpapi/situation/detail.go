@@ -89,11 +89,12 @@ func (r *reportBuilder) readService(ctx context.Context, d *Detail) error {
 			d.Instances = append(d.Instances, instanceOf(i))
 		}
 	}
+	r.noteDrains(ctx, func(d *catalog.Drain) bool { return d.Affects(r.Name) && slices.ContainsFunc(out.Instances, d.Covers) })
 	switch d.Verdict = row.Verdict(); d.Verdict {
 	case summary.Down:
 		r.readImpacts(ctx, []string{r.Name})
 		text := r.withImpact(summary.Few([]string{r.Name}), "no instance is healthy")
-		r.add(Finding{problem: condition.ServiceDown, Subject: r.Name, Text: text})
+		r.add(Finding{problem: r.besideFailover(condition.ServiceDown, r.Name), Subject: r.Name, Text: text})
 	case summary.Degraded:
 		r.add(Finding{problem: condition.ServiceDegraded, Subject: r.Name, Text: "some checks fail or warn"})
 		r.readThresholds(ctx, []string{r.Name})
@@ -119,6 +120,7 @@ func (r *reportBuilder) readNode(ctx context.Context, d *Detail) error {
 		i := &catalog.Instance{Node: node.Node, Service: s, Checks: slices.Concat(checks[""], checks[s.ID])}
 		d.Instances = append(d.Instances, instanceOf(i))
 	}
+	r.noteDrains(ctx, func(d *catalog.Drain) bool { return d.Touches(node.Node, node.Services) })
 	row := summary.Node(node.Node, health.Checks)
 	d.Node, d.Verdict = true, summary.VerdictOf(row.State())
 	text := worstOutput(checks[""])
@@ -129,6 +131,24 @@ func (r *reportBuilder) readNode(ctx context.Context, d *Detail) error {
 		r.add(Finding{problem: condition.NodeUnhealthy.As(severity), Subject: r.Name, Text: text})
 	}
 	return nil
+}
+
+// noteDrains adds the active drains that apply to the service or node.
+func (r *reportBuilder) noteDrains(ctx context.Context, applies func(*catalog.Drain) bool) {
+	if !r.reads(acl.Operator, "") {
+		return // readToken has reported that
+	}
+	out, err := rpc.Call(ctx, r.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: r.stale()})
+	if err != nil {
+		r.unchecked(condition.DrainActive.Topic, "the drains", err)
+		return
+	}
+	for _, d := range out.Drains {
+		if applies(d) {
+			found := d.Conditions()[0]
+			r.add(NewFinding(found.Problem, "", found.Text))
+		}
+	}
 }
 
 // readRemovedNamesake reports a removed service that had the same name as the node. While that service existed, the same query

@@ -11,6 +11,7 @@ import (
 	"consul.internal/httpapi/steered"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/steer"
 )
 
@@ -38,6 +39,60 @@ func (i Impact) String() string {
 		return "clients get only a last resort, which may fail too"
 	}
 	return "clients get no answer"
+}
+
+// Line says in a few words what the clients of one service get.
+type Line struct {
+	State         State
+	Service, Text string
+}
+
+// Lines returns a line for each service, the worst first.
+func (r *Report) Lines(down, degraded []string) []Line {
+	var unanswered, doubtful, working []Line
+	for _, name := range down {
+		switch i, known := r.impact(name); {
+		case !known:
+			doubtful = append(doubtful, Line{Down, name, "no healthy instance here"})
+		case i.IsCovered():
+			working = append(working, Line{Down, name, "answered from " + phrase(i.From)})
+		case i.LastResort:
+			doubtful = append(doubtful, Line{Down, name, "only a last resort"})
+		default:
+			unanswered = append(unanswered, Line{Down, name, "no answer"})
+		}
+	}
+	for _, name := range degraded {
+		working = append(working, Line{Degraded, name, "some checks fail or warn"})
+	}
+	return slices.Concat(unanswered, doubtful, working)
+}
+
+func (r *Report) impact(service string) (_ Impact, known bool) {
+	if at := slices.IndexFunc(r.Impacts, func(i Impact) bool { return i.Service == service }); at >= 0 {
+		return r.Impacts[at], true
+	}
+	return Impact{}, false
+}
+
+// besideFailover drops the advice to set LastResort if a failover covers one of the services. A new policy would replace that failover.
+func (r *reportBuilder) besideFailover(p condition.Problem, services ...string) condition.Problem {
+	plain, advises := map[condition.Code]condition.Problem{
+		condition.ManyChecksFail.Code:        condition.CheckFails,
+		condition.ManyAgentsUnreachable.Code: condition.AgentsUnreachable,
+		condition.ServiceDown.Code:           condition.ServiceDegraded,
+	}[p.Code]
+	if advises && slices.ContainsFunc(r.report.Impacts, func(i Impact) bool { return i.IsCovered() && slices.Contains(services, i.Service) }) {
+		p.Remedy = plain.Remedy
+	}
+	return p
+}
+
+// Impacts returns a report with only the impacts of services that are down. The caller's token must be allowed to read them.
+func (rd *Reader) Impacts(ctx context.Context, datacenter string, services []string) *Report {
+	r := &reportBuilder{Reader: rd, Question: Question{Datacenter: datacenter}}
+	r.readImpacts(ctx, services)
+	return &r.report
 }
 
 // ImpactOn describes what the clients of the given services receive, worst case first. It returns "" if that is not known.

@@ -79,6 +79,9 @@ type Finding struct {
 	Since      time.Time `json:",omitzero"`
 	Earlier    bool      `json:",omitempty"` // the failure began at an unknown time before Since
 	Mass       bool      `json:",omitempty"` // so much fails at once that a check or the network is the likely cause
+	// Down and Degraded list all services that a failing check affects, and Reason is Text without them. They are set if a few are down.
+	Down, Degraded []string `json:",omitempty"`
+	Reason         string   `json:",omitempty"`
 
 	problem condition.Problem
 }

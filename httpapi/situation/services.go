@@ -13,6 +13,7 @@ import (
 
 const (
 	maxCauses = 200 // that are read and grouped
+	maxLines  = 8   // services of one finding that get a line each
 	maxGroups = 20  // that become findings
 )
 
@@ -88,7 +89,14 @@ func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	manyNodes := (down || silent) && many(g.Nodes.Count, r.report.Nodes-r.report.Servers.Voters)
 	f.Mass = manyServices || manyNodes
 	severity := condition.Degraded
+	example := cmp.Or(g.Check.ServiceName, g.Check.Node)
 	if down {
+		if g.Down.More()+g.Degraded.More() == 0 && g.Down.Count+g.Degraded.Count <= maxLines {
+			f.Down, f.Degraded, f.Reason = g.Down.First, g.Degraded.First, f.Text
+		}
+		if g.Services.Count > 1 {
+			example = r.report.Lines(g.Down.First, nil)[0].Service
+		}
 		severity, f.Text = condition.Down, r.withImpact(g.Down, f.Text)
 		if g.Degraded.Count > 0 {
 			f.Text += " (also degrades " + g.Degraded.Phrase(2) + ")"
@@ -105,7 +113,7 @@ func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	case down && (f.Mass || g.Nodes.Count > 1):
 		f.problem = condition.ManyChecksFail
 	}
-	f.problem = f.problem.As(severity).With(r.remoteName(), cmp.Or(g.Check.ServiceName, g.Check.Node))
+	f.problem = r.besideFailover(f.problem, g.Down.First...).As(severity).With(r.remoteName(), example)
 	return f
 }
 

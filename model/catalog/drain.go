@@ -60,6 +60,12 @@ func (i *Instance) DrainedBy(drains ...*Drain) bool {
 	return slices.ContainsFunc(drains, func(d *Drain) bool { return d.Affects(i.Service.Name) && d.Covers(i) })
 }
 
+// Touches reports whether d applies to a node as a whole, or to one of its services.
+func (d *Drain) Touches(n *Node, services []*Service) bool {
+	isDrained := func(s *Service) bool { return (&Instance{Node: n, Service: s}).DrainedBy(d) }
+	return isDrained(new(Service)) || slices.ContainsFunc(services, isDrained)
+}
+
 // Includes reports whether d covers every instance that o covers. It ignores the Service of both drains.
 func (d *Drain) Includes(o *Drain) bool {
 	return d.Covers(&Instance{Node: &Node{Name: o.Node(), Meta: o.NodeMeta}, Service: &Service{Locality: &Locality{Zone: o.Zone}}})

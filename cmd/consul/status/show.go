@@ -26,14 +26,7 @@ func show(c *command.Command, r *situation.Report, asJSON bool) error {
 	} else {
 		showDetail(c, r)
 	}
-	width := 0
-	for _, f := range r.Causes() {
-		width = min(max(width, len(f.Subject)), maxSubject)
-	}
-	for _, f := range r.Causes() {
-		c.Say("  %-9s %-*s   %s%s", f.State, width, f.Subject, f.Text, age(f))
-		c.Say("  %-9s %-*s   -> %s", "", max(width, len(f.Subject)), "", c.AsTyped(f.Next))
-	}
+	showFindings(c, r)
 	if hidden := len(r.Findings) - len(r.Causes()); hidden > 0 {
 		c.Say("%s", condition.Footnote(hidden))
 	}
@@ -41,6 +34,25 @@ func show(c *command.Command, r *situation.Report, asJSON bool) error {
 		c.Say("To see what has changed, run: %s", c.AsTyped("consul history -since=1h"))
 	}
 	return nil
+}
+
+func showFindings(c *command.Command, r *situation.Report) {
+	var lines []situation.Line
+	for _, f := range r.Causes() {
+		if f.Reason == "" {
+			lines = append(lines, situation.Line{State: f.State, Service: f.Subject, Text: f.Text + age(f)})
+		} else {
+			lines = append(append(lines, r.Lines(f.Down, f.Degraded)...), situation.Line{Text: "cause: " + f.Reason + age(f)})
+		}
+		lines = append(lines, situation.Line{Text: "-> " + c.AsTyped(f.Next)})
+	}
+	width := 0
+	for _, l := range lines {
+		width = min(max(width, len(l.Service)), maxSubject)
+	}
+	for _, l := range lines {
+		c.Say("  %-9s %-*s   %s", l.State, width, l.Service, l.Text)
+	}
 }
 
 func headline(r *situation.Report) string {

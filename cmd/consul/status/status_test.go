@@ -37,6 +37,15 @@ func TestStatus(t *testing.T) {
 		servers + `"State": "down", "Detail": {"Name": "web", "Verdict": "down"}, "Impacts": [{"Service": "web", "From": ["ams"]}]}`: {
 			Args: []string{"web"}, Code: 3, Out: "fra: service web is down here, answered from ams.\n",
 		},
+		servers + `"State": "down", "Services": {"Down": {"Count": 2}}, "Impacts": [{"Service": "api", "From": ["ams"]}, {"Service": "mail"}],
+			"Findings": [{"Text": "long", "Down": ["api", "mail"], "Degraded": ["cache"], "Reason": "refused", "Next": "look"}]}`: {
+			Code: 3, Out: "fra: 2 services are down." + figures +
+				"  down      mail    no answer\n" +
+				"  down      api     answered from ams\n" +
+				"  degraded  cache   some checks fail or warn\n" +
+				"                    cause: refused\n" +
+				"                    -> look\n" + lookBack,
+		},
 		"": {Args: []string{"unserved"}, Code: 1, Errs: "The agent is too old", ErrsPrefix: true},
 	} {
 		c.Args = append([]string{"status"}, c.Args...)

@@ -97,6 +97,16 @@ func TestStatusSaysWhatClientsGet(t *testing.T) {
 			wantStatus(f, at, "", situation.Down, `"Text":"clients get no answer (mail); down here, answered from ams (db): refused on x"`)
 			wantStatus(f, at, "/name/db", situation.Down, `"Text":"down here, answered from ams: no instance is healthy"`)
 		}
+		wantStatus(f, "app1", "", situation.Down, `"Down":["db","mail"],"Reason":"refused on x"`)
+		wantStatus(f, "app1", "", situation.Down, `"Next":"consul status mail"`)
+		wantStatus(f, "app1", "/name/db", situation.Down, `"Next":"repair the affected instances"`)
+		wantStatus(f, "app1", "/name/mail", situation.Down, `LastResort =`)
+		f.Insist("fra1", "PUT /v1/drain", `{"Node": "x", "Service": "db", "For": "1h"}`)
+		for name, want := range map[string]bool{"db": true, "x": true, "mail": false, "app1": false} {
+			if body := f.Insist("fra1", "GET "+situation.NamePath+name, ""); strings.Contains(body, `"drain-active"`) != want {
+				f.T.Errorf("the status of %s should show the drain: %t, but is %s", name, want, body)
+			}
+		}
 		f.Insist("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "mail", "LastResort": "critical"}`)
 		wantStatus(f, "app1", "/name/mail", situation.Down, `"Text":"clients get only a last resort`)
 		if body, _ := f.Request("app1", "", "GET "+situation.NamePath+"db", ""); strings.Contains(body, `"Impacts"`) {
