@@ -36,24 +36,24 @@ func linkProblems(l condition.Link) []condition.FederationProblem {
 
 // tokenProblems returns a problem if a server's DNS token prevents reading the catalog of the remote datacenter dc.
 func tokenProblems(dc string, m view.MirrorStatus) []condition.FederationProblem {
-	const remedy = `: run "consul acl agent-token" at that server, or correct its acl.tokens.dns`
-	var text string
+	p := condition.FederationProblem{Code: condition.RemoteNamesRefused.Code, Datacenter: dc}
 	switch {
 	case errors.Is(m.Refused, view.ErrNarrowToken):
-		text = "its names cannot be read: they come through a relay, " +
+		p.Text = "its names cannot be read: they come through a relay, " +
 			"which shares names only between global DNS tokens that may read all services and nodes, " +
-			"and the token of the server that found this is not such a one" + remedy
+			"and the token of the server that found this is not such a one"
 	case m.Refused != nil:
-		text = "its names cannot be read: " + m.Refused.Error()
+		p.Text = "its names cannot be read: " + m.Refused.Error()
+		return []condition.FederationProblem{p}
 	case m.InvalidToken:
-		text = "its names are SERVFAIL, because the DNS token of a server is not valid there (deleted, expired or local)" + remedy
+		p.Text = "its names are SERVFAIL, because the DNS token of a server is not valid there (deleted, expired or local)"
 	case m.Unshared:
-		text = "its names are SERVFAIL at other agents, because the DNS token of the server that passes them on is missing, " +
-			"is not valid, or may not read all services and nodes" + remedy
+		p.Text = "its names are SERVFAIL at other agents, because the DNS token of the server that passes them on is missing, " +
+			"is not valid, or may not read all services and nodes"
 	default:
 		return nil
 	}
-	return []condition.FederationProblem{{Code: condition.RemoteNamesRefused.Code, Datacenter: dc, Text: text}}
+	return []condition.FederationProblem{p.Advising(`: run "consul acl agent-token" at that server, or correct its acl.tokens.dns`)}
 }
 
 // olderDataProblems returns a problem if a remote datacenter has come back with older data than this server has already seen.
@@ -61,32 +61,30 @@ func olderDataProblems(dc string, m view.MirrorStatus) []condition.FederationPro
 	if m.Behind == 0 || !m.Stale {
 		return nil
 	}
-	return []condition.FederationProblem{{Code: condition.RemoteDataOlder.Code, Datacenter: dc, Text: fmt.Sprintf(
+	p := condition.FederationProblem{Code: condition.RemoteDataOlder.Code, Datacenter: dc, Text: fmt.Sprintf(
 		"its data are older than what this server has seen, as after a restored disk. "+
-			"Its names stay stale until its raft index reaches %d. "+
-			"Start all its servers, because some may have the newer data. "+
-			`Only if they were all put back, end the wait with "consul snapshot save" and "consul snapshot restore" there`, m.Behind)}}
+			"Its names stay stale until its raft index reaches %d", m.Behind)}
+	return []condition.FederationProblem{p.Advising(". Start all its servers, because some may have the newer data. " +
+		`Only if they were all put back, end the wait with "consul snapshot save" and "consul snapshot restore" there`)}
 }
 
 // replicationProblems returns the problem of a secondary datacenter whose replication fails or is stopped.
 func replicationProblems(dc condition.Datacenter) []condition.ReportedProblem {
-	text, code := "", condition.ReplicationFails.Code
+	p := condition.FederationProblem{Code: condition.ReplicationFails.Code, Value: dc.Primary, Datacenter: dc.Datacenter}
 	switch r := dc.Replication; {
 	case r == nil:
 		return nil
 	case r.Stopped:
-		code = condition.ReplicationStopped.Code
-		text = fmt.Sprintf("replication is stopped, because the primary %[1]s does not hold the data that were copied from it: "+
-			"restore a snapshot in %[1]s, or run \"consul federation accept %[3]s\" in %[2]s",
-			dc.Primary, dc.Datacenter, shell.Args(dc.Primary))
+		p.Code = condition.ReplicationStopped.Code
+		p.Text = fmt.Sprintf("replication is stopped, because the primary %s does not hold the data that were copied from it", dc.Primary)
+		p = p.Advising(`: restore a snapshot in %s, or run "consul federation accept %s" in %s`, dc.Primary, shell.Args(dc.Primary), dc.Datacenter)
 	case len(r.Failing) > 0:
-		text = fmt.Sprintf("replication of %s from %s fails: check the path between the two and acl.tokens.replication; "+
-			"the log of the leader of %s has the error", strings.Join(r.Failing, ", "), dc.Primary, dc.Datacenter)
+		p.Text = fmt.Sprintf("replication of %s from %s fails", strings.Join(r.Failing, ", "), dc.Primary)
+		p = p.Advising(": check the path between the two and acl.tokens.replication; the log of the leader of %s has the error", dc.Datacenter)
 	default:
 		return nil
 	}
-	problem := condition.FederationProblem{Code: code, Value: dc.Primary, Datacenter: dc.Datacenter, Text: text}
-	return []condition.ReportedProblem{{FederationProblem: problem}}
+	return []condition.ReportedProblem{{FederationProblem: p}}
 }
 
 // mergeProblems sorts the problems, and merges the duplicates that several servers or links report.

@@ -67,7 +67,7 @@ func (p *Pool) updateChoices() error {
 	for _, r := range p.duplicateClusters() {
 		problems[r.duplicateCluster] = true
 		if !p.reported[r.duplicateCluster] {
-			p.deps.Logger.Error("two clusters have the same datacenter name", zap.String("problem", r.text))
+			p.deps.Logger.Error("two clusters have the same datacenter name", zap.String("problem", r.text+r.advice))
 		}
 	}
 	p.reported = problems
@@ -201,7 +201,7 @@ type duplicateCluster struct{ datacenter, cluster string }
 
 type duplicateReport struct {
 	duplicateCluster
-	text string
+	text, advice string
 }
 
 // duplicateClusters describes each duplicate cluster that has running servers.
@@ -210,9 +210,9 @@ func (p *Pool) duplicateClusters() (out []duplicateReport) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if v := k.remoteChoice; v.Cluster != "" {
-		out = append(out, duplicateReport{duplicateCluster{k.own, v.Cluster}, fmt.Sprintf(
-			"the other datacenters know cluster %[2]s as %[1]s, and do not use this cluster: stop it or give it another datacenter name, "+
-				`or run "consul federation accept %[3]s" in another datacenter`, k.own, v.Cluster, shell.Args(k.own))})
+		text := fmt.Sprintf("the other datacenters know cluster %s as %s, and do not use this cluster", v.Cluster, k.own)
+		advice := fmt.Sprintf(`: stop it or give it another datacenter name, or run "consul federation accept %s" in another datacenter`, shell.Args(k.own))
+		out = append(out, duplicateReport{duplicateCluster{k.own, v.Cluster}, text, advice})
 	}
 	for _, dc := range slices.Sorted(maps.Keys(k.duplicates)) {
 		duplicates := slices.SortedFunc(slices.Values(k.running(dc)), func(a, b clusterServer) int {
@@ -220,18 +220,22 @@ func (p *Pool) duplicateClusters() (out []duplicateReport) {
 		})
 		for _, s := range slices.CompactFunc(duplicates, func(a, b clusterServer) bool { return a.Cluster == b.Cluster }) {
 			text := fmt.Sprintf("a second cluster is named %s (%s, with the server %s at %s)", dc, s.Cluster, s.Name, s.Addr.Addr())
+			var advice string
 			switch {
 			case dc == k.own && s.Cluster == k.remoteChoice.Cluster:
 				continue
 			case dc == k.own:
-				text += ", like this one: stop one of them or give it another datacenter name"
+				text += ", like this one"
+				advice = ": stop one of them or give it another datacenter name"
 			case s.Cluster == k.chosen[dc].Replaced:
-				text += fmt.Sprintf(" and was replaced by cluster %s: stop its servers", k.chosen[dc].Cluster)
+				text += fmt.Sprintf(" and was replaced by cluster %s", k.chosen[dc].Cluster)
+				advice = ": stop its servers"
 			default:
-				text += fmt.Sprintf(" and is not used: stop it or give it another datacenter name, "+
+				text += " and is not used"
+				advice = fmt.Sprintf(": stop it or give it another datacenter name, "+
 					`or run "consul federation accept %s" to use it instead of cluster %s`, shell.Args(dc), k.chosen[dc].Cluster)
 			}
-			out = append(out, duplicateReport{duplicateCluster{dc, s.Cluster}, text})
+			out = append(out, duplicateReport{duplicateCluster{dc, s.Cluster}, text, advice})
 		}
 	}
 	return out
@@ -250,7 +254,9 @@ func (p *Pool) Unused(dc, cluster string) bool {
 // Problems returns one problem for each duplicate cluster, and for each forgotten datacenter that runs.
 func (p *Pool) Problems() (out []condition.FederationProblem) {
 	for _, r := range p.duplicateClusters() {
-		out = append(out, condition.FederationProblem{Code: condition.DuplicateDatacenter.Code, Value: r.datacenter, Datacenter: r.datacenter, Text: r.text})
+		out = append(out, condition.FederationProblem{
+			Code: condition.DuplicateDatacenter.Code, Value: r.datacenter, Datacenter: r.datacenter, Text: r.text,
+		}.Advising("%s", r.advice))
 	}
 	return append(out, p.forgottenProblems()...)
 }

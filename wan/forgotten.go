@@ -108,9 +108,8 @@ func (p *Pool) forgottenProblems() (out []condition.FederationProblem) {
 		reported[s.Datacenter] = true
 		out = append(out, condition.FederationProblem{
 			Code: condition.ForgottenDatacenterRuns.Code, Value: s.Addr.String(), Datacenter: s.Datacenter,
-			Text: fmt.Sprintf(`it was forgotten, so its running server %s is refused: stop its servers, or run "consul join -wan %s" `+
-				"on a server of %s", s.Name, shell.Args(s.Addr.String()), p.cfg.Identity.Datacenter),
-		})
+			Text: fmt.Sprintf("it was forgotten, so its running server %s is refused", s.Name),
+		}.Advising(`: stop its servers, or run "consul join -wan %s" on a server of %s`, shell.Args(s.Addr.String()), p.cfg.Identity.Datacenter))
 	}
 	return out
 }

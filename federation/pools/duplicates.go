@@ -4,7 +4,6 @@ import (
 	"consul.internal/internal/shell"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
-	"fmt"
 )
 
 // Problems returns a problem for each duplicate cluster, which is a second cluster with the name of a known datacenter. It also
@@ -15,10 +14,11 @@ func (p *Pools) Problems() (problems []condition.FederationProblem) {
 	}
 	for _, site := range p.Roster().Missing {
 		problems = append(problems, condition.FederationProblem{Code: condition.SiteMissing.Code, Value: site, Datacenter: site,
-			Text: fmt.Sprintf("its names are stale or SERVFAIL, because this site is enrolled and none of its servers is in the WAN pool. "+
-				`Check that it runs. If it has left, or if the other servers have new addresses, run "consul join -wan ADDRESS" on its servers. `+
+			Text: "its names are stale or SERVFAIL, because this site is enrolled and none of its servers is in the WAN pool",
+		}.Advising(
+			`. Check that it runs. If it has left, or if the other servers have new addresses, run "consul join -wan ADDRESS" on its servers. `+
 				`If it is gone for good, run "consul revoke -site=%s". To drop only its names, run "consul federation forget %s"`,
-				shell.Word(site), shell.Args(site))})
+			shell.Word(site), shell.Args(site)))
 	}
 	return problems
 }

@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"fmt"
 	"strings"
 	"time"
 )
@@ -106,6 +107,13 @@ type FederationProblem struct {
 	Text       string // one line with the cause and what to do
 	Code       Code   `json:",omitempty"` // empty before release 0.6.0
 	Value      string `json:",omitempty"` // for the placeholder in the problem's remedy
+	Brief      string `json:",omitempty"` // Text without its advice, for reports that print the problem's remedy
+}
+
+// Advising returns p with advice at the end of its text.
+func (p FederationProblem) Advising(format string, args ...any) FederationProblem {
+	p.Brief, p.Text = p.Text, p.Text+fmt.Sprintf(format, args...)
+	return p
 }
 
 // ReportedProblem is a FederationProblem together with the local servers that reported it.
@@ -148,6 +156,9 @@ func (o *Overview) Conditions() (l List) {
 		p := Lookup(problem.Code, FederationOther).With(problem.Value)
 		if problem.Datacenter != "" && p.Code != PrimaryLostData.Code { // that one concerns every datacenter
 			p = p.About(problem.Datacenter)
+		}
+		if problem.Brief != "" && p.Code != FederationOther.Code {
+			problem.Text = problem.Brief
 		}
 		l.Add(p, "%s", strings.ReplaceAll(problem.String(), "\n", `\n`))
 	}

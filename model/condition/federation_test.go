@@ -18,3 +18,12 @@ func TestHoldExplainsUncheckedTokens(t *testing.T) {
 		t.Errorf("the cause of unchecked tokens is %q, want %q", got, RootWithheld.Code)
 	}
 }
+
+func TestAdviceIsGivenOnce(t *testing.T) {
+	for code, want := range map[Code]string{SiteMissing.Code: "it fails", "of-a-later-release": "it fails: repair it"} {
+		p := FederationProblem{Code: code, Text: "it fails"}.Advising(": repair it")
+		if got := (&Overview{Problems: []ReportedProblem{{FederationProblem: p}}}).Conditions()[0].Text; got != want {
+			t.Errorf("the condition of %s has the text %q, want %q", code, got, want)
+		}
+	}
+}

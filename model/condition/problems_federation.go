@@ -106,7 +106,7 @@ var (
 	DuplicateDatacenter = Problem{
 		Code: "duplicate-datacenter", Topic: "wan", Severity: Degraded,
 		Meaning: "Two clusters have the same datacenter name.",
-		Remedy:  do("stop the servers of the wrong cluster"),
+		Remedy:  do("stop the servers of the wrong cluster, or give it another datacenter name"),
 		OnlyIf:  "the cluster in use is the wrong one",
 		Final:   do("run in another datacenter: %s", cmd{"consul", "federation", "accept", "{DATACENTER}"}),
 	}
@@ -119,7 +119,7 @@ var (
 		Code: "replication-fails", Topic: "wan", Severity: Degraded,
 		Meaning: "A secondary datacenter cannot copy from the primary.",
 		Follows: []Code{"root-withheld", "datacenter-lost", "hub-lost"},
-		Remedy:  do("check the path to the primary datacenter, and read the log of the secondary's leader"),
+		Remedy:  do("check acl.tokens.replication and the path to the primary datacenter, and read the log of the secondary's leader"),
 	}
 	ReplicationStopped = Problem{
 		Code: "replication-stopped", Topic: "wan", Severity: Degraded,
@@ -139,7 +139,7 @@ var (
 	PromotionNotFollowed = Problem{
 		Code: "promotion-not-followed", Topic: "wan", Severity: Degraded,
 		Meaning: "A datacenter does not follow the promotion of another one.",
-		Remedy:  do("check who has promoted {PRIMARY}"),
+		Remedy:  do(`check who has promoted {PRIMARY}; "%s" shows the choices`, cmd{"consul", "federation", "status"}),
 		OnlyIf:  "the promotion is right",
 		Final:   do("run in the datacenter that does not follow: %s", cmd{"consul", "federation", "accept", "{PRIMARY}"}),
 	}

@@ -248,7 +248,6 @@ func (d *Dialer) problems() (all []condition.FederationProblem) {
 
 func (p *path) problem() condition.FederationProblem {
 	return condition.FederationProblem{Code: condition.LargePacketsDropped.Code, Datacenter: p.datacenter, Text: fmt.Sprintf(
-		"the path to %s silently drops packets of more than %d bytes, so this agent uses smaller ones: "+
-			"let ICMP \"packet too big\" pass the firewalls, or set the MTU of the route to %[2]d at both ends",
-		cmp.Or(p.datacenter, p.host), p.size)}
+		"the path to %s silently drops packets of more than %d bytes, so this agent uses smaller ones", cmp.Or(p.datacenter, p.host), p.size),
+	}.Advising(`: let ICMP "packet too big" pass the firewalls, or set the MTU of the route to %d at both ends`, p.size)
 }

@@ -2,7 +2,6 @@ package replication
 
 import (
 	"context"
-	"fmt"
 
 	"consul.internal/model/condition"
 	"consul.internal/model/promotion"
@@ -40,7 +39,8 @@ func (s *Replicator) hasLostData() bool { return s.promotions.lostData.Load() &&
 
 // lostDataProblem returns the problem report for a promoted datacenter that has lost its data.
 func lostDataProblem(promoted string) condition.FederationProblem {
-	return condition.FederationProblem{Code: condition.PrimaryLostData.Code, Value: promoted, Datacenter: promoted, Text: fmt.Sprintf(
-		"%[1]s was promoted and has lost its data, so no datacenter is the primary; restore a snapshot in %[1]s, "+
-			"or run in the datacenter with the newest copies: consul federation promote", promoted)}
+	return condition.FederationProblem{
+		Code: condition.PrimaryLostData.Code, Value: promoted, Datacenter: promoted,
+		Text: promoted + " was promoted and has lost its data, so no datacenter is the primary",
+	}.Advising("; restore a snapshot in %s, or run in the datacenter with the newest copies: consul federation promote", promoted)
 }

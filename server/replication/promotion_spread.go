@@ -279,14 +279,14 @@ func (s *Replicator) peerProblem(datacenter string, o *peer) (problem condition.
 	case o.refusal != "":
 		promoted := o.reply.History.Last().Datacenter
 		return condition.FederationProblem{Code: condition.PromotionNotFollowed.Code, Value: promoted, Datacenter: promoted, Text: fmt.Sprintf(
-			"%[1]s was promoted, and %[2]s does not follow it: %[3]s; "+
-				"if the promotion is right, run in %[2]s: consul federation accept %[5]s; otherwise run in %[4]s: consul federation promote",
-			promoted, own, o.refusal.Reason(), s.Primary(), shell.Args(promoted))}
+			"%s was promoted, and %s does not follow it: %s", promoted, own, o.refusal.Reason()),
+		}.Advising("; if the promotion is right, run in %s: consul federation accept %s; otherwise run in %s: consul federation promote",
+			own, shell.Args(promoted), s.Primary())
 	case !s.IsPrimary():
 	case o.reply.Refusal != "":
 		return condition.FederationProblem{Code: condition.PromotionNotFollowed.Code, Value: own, Datacenter: datacenter, Text: fmt.Sprintf(
-			"%[1]s does not follow the promotion of %[2]s: %[3]s; run in %[1]s: consul federation accept %[4]s",
-			datacenter, own, o.reply.Refusal.Reason(), shell.Args(own))}
+			"%s does not follow the promotion of %s: %s", datacenter, own, o.reply.Refusal.Reason()),
+		}.Advising("; run in %s: consul federation accept %s", datacenter, shell.Args(own))
 	case o.reply.Uncopied && o.reply.Primary == own:
 		return condition.FederationProblem{Code: condition.ChangesSaved.Code, Value: own, Datacenter: datacenter, Text: fmt.Sprintf(
 			"%[1]s has saved changes that %[2]s has never copied; \"consul federation status\" in %[1]s names the file",
@@ -299,7 +299,7 @@ func (s *Replicator) peerProblem(datacenter string, o *peer) (problem condition.
 // remote datacenters.
 func (s *Replicator) PromotionProblems() (all []condition.FederationProblem) {
 	for _, saved := range s.savedFiles() {
-		all = append(all, condition.FederationProblem{Code: condition.ChangesSaved.Code, Value: s.Primary(), Datacenter: s.Primary(), Text: s.describeSaved(saved)})
+		all = append(all, s.savedProblem(saved))
 	}
 	if problem := s.unreplicatedFileProblem(); problem != "" {
 		all = append(all, condition.FederationProblem{Code: condition.ChangesUnsaved.Code, Datacenter: s.Primary(), Text: problem})

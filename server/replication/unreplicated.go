@@ -188,7 +188,7 @@ func (s *Replicator) reportUnreplicated(ctx context.Context, kind promotion.Kind
 		if asPrimary {
 			message = "this former primary has changes that were never copied"
 		}
-		s.Log.Error(message, zap.String("what", s.kindOf(kind).name), zap.String("problem", s.describeSaved(file)))
+		s.Log.Error(message, zap.String("what", s.kindOf(kind).name), zap.String("problem", s.savedProblem(file).Text))
 	}
 	last := len(unsaved) == 1
 	if asPrimary && (saved != nil || last) {

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/shell"
+	"consul.internal/model/condition"
 	"consul.internal/model/promotion"
 	"consul.internal/server/backend"
 )
@@ -102,7 +103,7 @@ func (s *Replicator) savedFiles() []promotion.SavedChanges {
 	return all
 }
 
-func (s *Replicator) describeSaved(saved promotion.SavedChanges) string {
+func (s *Replicator) savedProblem(saved promotion.SavedChanges) condition.FederationProblem {
 	text := fmt.Sprintf("changes of the former primary %s were never copied and are undone (%d, of which %d are deletions or revocations)",
 		s.Config.Datacenter, saved.Changes, saved.Deletions)
 	advice := "repeat those that you need"
@@ -111,9 +112,10 @@ func (s *Replicator) describeSaved(saved promotion.SavedChanges) string {
 		text = fmt.Sprintf("%s has replaced or deleted copies that differed from its new or rebuilt primary (%d, which may be newer or older)",
 			s.Config.Datacenter, saved.Changes)
 	}
-	return fmt.Sprintf("%s; server %s has them in %s, where those marked Inherited may be outdated; "+
-		"%s, then run in %s: consul federation accept %s",
-		text, saved.Node, saved.File, advice, s.Config.Datacenter, shell.Args(s.Primary()))
+	return condition.FederationProblem{
+		Code: condition.ChangesSaved.Code, Value: s.Primary(), Datacenter: s.Primary(),
+		Text: fmt.Sprintf("%s; server %s has them in %s, where those marked Inherited may be outdated", text, saved.Node, saved.File),
+	}.Advising("; %s, then run in %s: consul federation accept %s", advice, s.Config.Datacenter, shell.Args(s.Primary()))
 }
 
 // dismissSaved stops reporting the files of unreplicated changes as problems. It does not delete them.
