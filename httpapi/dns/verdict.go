@@ -79,6 +79,7 @@ func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacente
 	switch {
 	case e.Status == "NOERROR" && e.Records > 0:
 		d.State, d.Title = "passing", "The name resolves"
+		diagnoseFailover(&d, e)
 		if e.Stale {
 			d.State, d.Title = "warning", "The name resolves, but the answer is stale"
 			d.say("This is the last known answer, because the agent gets no current data for the name. It may be outdated.")
@@ -136,6 +137,23 @@ func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacente
 		d.State = "warning"
 	}
 	return d
+}
+
+// diagnoseFailover says so if the answer does not come from the name's first target. It lists the targets that the token may read.
+func diagnoseFailover(d *Verdict, e *dnsserver.Explanation) {
+	isShared := e.Datacenter == "all" || e.Datacenter == "any" || (e.Steering != nil && len(e.Steering.Legs) > 1)
+	if isShared || len(e.Targets) == 0 || e.Targets[0].Used {
+		return
+	}
+	d.State, d.Title = "warning", "The name resolves, but has failed over"
+	for i, t := range e.Targets {
+		switch where := cmp.Or(t.Service, e.Label) + " in " + t.Datacenter; {
+		case t.Used:
+			d.say("The answer comes from %s.", where)
+		case i == 0:
+			d.say("The agent skips %s: %s.", where, t.Why)
+		}
+	}
 }
 
 // diagnoseUpstream diagnoses a name for which the upstream DNS servers returned no record.
@@ -260,7 +278,9 @@ func (c *inquiry) diagnoseAbsent(d *Verdict, e *dnsserver.Explanation) {
 		d.say("The name is an ALIAS of the %s %s.", e.Kind, e.Label)
 	}
 	in := &rpc.DatacentersRequest{ReadOptions: staleRead(c.r)}
-	if all, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogDatacenters, in); err == nil && !slices.Contains(all.Datacenters, dc) {
+	all, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogDatacenters, in)
+	isSwapped := err == nil && e.Tag != "" && e.Record == nil && slices.Contains(all.Datacenters, e.Label)
+	if err == nil && !slices.Contains(all.Datacenters, dc) {
 		d.Title = "No such datacenter"
 		d.say("This agent knows no datacenter named %s.", dc)
 		c.offerInstead(d, e, dc, nearest(dc, slices.Sorted(slices.Values(all.Datacenters))))
@@ -305,6 +325,9 @@ func (c *inquiry) diagnoseAbsent(d *Verdict, e *dnsserver.Explanation) {
 			noun += " that your token may read"
 		}
 		d.say("%s has no %s with the name %s.", dc, noun, e.Label)
+		if isSwapped {
+			d.Near = append(d.Near, e.Tag+".service."+e.Label+"."+e.Domain)
+		}
 		c.offerInstead(d, e, e.Label, nearest(e.Label, nameable(resource, names)))
 	}
 }

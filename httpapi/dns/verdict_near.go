@@ -91,6 +91,12 @@ func (c *inquiry) namesOf(what acl.Resource, dc string) (names []string, err err
 func nearest(word string, names []string) (near []string) {
 	const maxEdits = 3 // the largest edit distance that hclconf.Nearest accepts
 	alike := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return max(len(n)-len(word), len(word)-len(n)) > maxEdits })
+	for i := 1; i < len(word) && len(near) == 0; i++ { // two swapped letters are two edits, which is too many for a short word
+		if at := slices.Index(alike, word[:i-1]+word[i:i+1]+word[i-1:i]+word[i+1:]); at >= 0 {
+			near = append(near, alike[at])
+			alike = slices.Delete(alike, at, at+1)
+		}
+	}
 	for len(near) < nearNames {
 		best := hclconf.Nearest(word, alike)
 		if best == "" {

@@ -26,6 +26,15 @@ func TestExplainNamesTheInstanceThatAnswers(t *testing.T) {
 		want("?dc=ams", "The name resolves", `"Node":"ams1"`)
 		want("?dc=amz", "No such datacenter")
 		f.Insist("fra1", "PUT /v1/config", `{"Kind": "service-resolver", "Name": "web", "Failover": {"*": {"Datacenters": ["ams"]}}}`)
-		want("", "The name resolves", `"Node":"ams1"`, `"Given":true`)
+		want("", "has failed over", "The answer comes from web in ams", `"Node":"ams1"`, `"Given":true`)
+		f.Insist("fra1", "DELETE /v1/config/service-resolver/web", "")
+		want("", "No such service")
+		f.Insist("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "web", "Failover": ["ams"]}`)
+		want("", "has failed over", "The answer comes from web in ams")
+		want("?dc=ams", `"The name resolves"`)
+		reply := f.Insist("fra1", "GET /v1/internal/dns/explain/web.ams.service.consul", "")
+		if !strings.Contains(reply, `"Near":["web.service.ams.consul"`) {
+			f.T.Errorf("a datacenter in the wrong place gets no suggestion: %s", reply)
+		}
 	})
 }
