@@ -74,6 +74,12 @@ func zoneOf(l *catalog.Locality) string {
 
 // readDrains lists the active drains. If service is set, it lists only the drains that cover one of the service's instances.
 func readDrains(c *call, pg *page, service string, instances []*catalog.Instance) *drainsSection {
+	return selectDrains(c, pg, service, func(d *catalog.Drain) bool {
+		return service == "" || (d.Affects(service) && slices.ContainsFunc(instances, d.Covers))
+	})
+}
+
+func selectDrains(c *call, pg *page, service string, applies func(*catalog.Drain) bool) *drainsSection {
 	s := &drainsSection{DC: c.dc, Service: service, Back: c.r.URL.EscapedPath()}
 	out, err := readLive(c, pg, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.options()})
 	if err != nil {
@@ -92,7 +98,7 @@ func readDrains(c *call, pg *page, service string, instances []*catalog.Instance
 	s.MayWrite, s.active = c.allowed(acl.Operator, "", acl.Write), out.Drains
 	for _, d := range out.Drains {
 		switch {
-		case service != "" && !(d.Affects(service) && slices.ContainsFunc(instances, d.Covers)):
+		case !applies(d):
 		case len(s.Drains) < c.limit(itemsPerPage):
 			s.Drains = append(s.Drains, d)
 		default:
@@ -183,7 +189,7 @@ func drains(c *call, pg *page) error {
 	}
 	d := &drainsData{Form: c.q, Open: c.q.Has("other"), Back: c.afterDrain(c.q)}
 	pg.Title, pg.Data = "Drains", d
-	if c.q.Has("zone") || c.q.Has("meta") || c.q.Has("whole") {
+	if c.q.Has("zone") || c.q.Has("node") || c.q.Has("meta") || c.q.Has("whole") {
 		err := d.preview(c, pg)
 		if !errors.Is(err, fault.Invalid) {
 			return err
@@ -228,7 +234,7 @@ func (d *drainsData) preview(c *call, pg *page) error {
 // drainOrder reads a drain from the fields of a form.
 func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 	o = catalog.DrainOrder{
-		Zone: strings.TrimSpace(f.Get("zone")), Service: strings.TrimSpace(f.Get("service")),
+		Zone: strings.TrimSpace(f.Get("zone")), Node: f.Get("node"), Service: strings.TrimSpace(f.Get("service")),
 		WholeDatacenter: f.Get("whole") == "true", Reason: strings.TrimSpace(f.Get("reason")), NodeMeta: map[string]string{},
 	}
 	for part := range strings.SplitSeq(f.Get("meta"), ",") {
@@ -241,7 +247,7 @@ func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 			o.NodeMeta[key] = strings.TrimSpace(value)
 		}
 	}
-	if o.Zone == "" && len(o.NodeMeta) == 0 && !o.WholeDatacenter {
+	if o.Zone == "" && o.Node == "" && len(o.NodeMeta) == 0 && !o.WholeDatacenter {
 		return o, fault.Newf(fault.Invalid, "Nothing is selected: name an availability zone or node metadata, or choose the whole datacenter.")
 	}
 	if o.For, err = time.ParseDuration(cmp.Or(f.Get("for"), "2h")); err != nil {

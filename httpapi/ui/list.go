@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"consul.internal/httpapi/situation"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
@@ -161,7 +162,8 @@ type summaryData struct {
 	summary.Result
 	Leader string // address of the leader's node
 
-	policies map[string]bool // the lower-case names of the traffic policies
+	impacts  *situation.Report // of the services that are down
+	policies map[string]bool   // the lower-case names of the traffic policies
 }
 
 // summaryPage fetches one page of the named list, using the filters and page number in the URL.

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
@@ -121,6 +122,30 @@ func (d *machinesData) listMachines(c *call, pg *page, all []*trust.Machine) {
 	}
 	wg.Wait()
 	pg.waited += time.Since(began)
+}
+
+// machineNamed returns an enrolled machine of the page's datacenter. It returns nil if there is none, or if the list cannot be read.
+func machineNamed(c *call, pg *page, name string) *machineRow {
+	if !c.allowed(acl.Operator, "", acl.Read) {
+		return nil
+	}
+	all, _ := readObjects[trust.Machine](c, pg, trust.KindMachines) // the node's page works without this part
+	for _, m := range all {
+		if catalog.EqualFold(m.Name, name) && catalog.EqualFold(m.Site.Datacenter, c.dc) {
+			return &machineRow{Machine: m}
+		}
+	}
+	return nil
+}
+
+// AllowCommand returns the command that lets the machine register one more service.
+func (r machineRow) AllowCommand() string {
+	return fmt.Sprintf("sudo consul allow -datacenter=%s -service=NAME %s", shell.Word(r.Site.Datacenter), shell.Args(r.Name))
+}
+
+// RevokeCommand returns the command that locks the machine out.
+func (r machineRow) RevokeCommand() string {
+	return fmt.Sprintf("sudo consul revoke -datacenter=%s %s", shell.Word(r.Site.Datacenter), shell.Args(r.Name))
 }
 
 // readState asks the machine's own datacenter whether its agent answers.

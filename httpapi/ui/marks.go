@@ -1,9 +1,11 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
@@ -38,6 +40,31 @@ func (d *summaryData) readMarks(c *call, pg *page, list string) {
 	for _, e := range out.Entries {
 		d.policies[catalog.Fold(e.Name)] = true
 	}
+}
+
+// markFailovers finds the services of the page that a failover covers. In the order of health, they follow the outages.
+func (d *summaryData) markFailovers(c *call, pg *page) {
+	var down []string
+	for _, row := range d.Rows {
+		if row.Verdict() == summary.Down {
+			down = append(down, row.Name)
+		}
+	}
+	began := time.Now()
+	d.impacts = c.Situation.Impacts(c.r.Context(), c.dc, down)
+	pg.waited += time.Since(began)
+	if len(down) > 0 {
+		pg.interval = datacentersInterval // a failover also depends on other datacenters
+	}
+	if cmp.Or(c.q.Get("sort"), "health") == "health" {
+		rank := func(row summary.Row) int { return min(len(d.Failover(row.Name)), 1) }
+		slices.SortStableFunc(d.Rows[:len(down)], func(a, b summary.Row) int { return rank(a) - rank(b) })
+	}
+}
+
+// Failover returns where the clients of a service that is down get healthy instances, or "".
+func (d *summaryData) Failover(service string) string {
+	return d.impacts.Failover(summary.Few([]string{service}))
 }
 
 // HasPolicy reports whether a traffic policy has this name.

@@ -3,6 +3,7 @@ package ui
 import (
 	"cmp"
 	"net"
+	"net/url"
 	"slices"
 
 	"consul.internal/model/catalog"
@@ -37,7 +38,10 @@ func leaderAddress(c *call) string {
 type nodeData struct {
 	pager
 	*catalog.Node
-	Health      health     // of the node-level checks
+	Health      health      // of all checks on the node
+	Machine     *machineRow // nil unless the node is enrolled
+	Drains      *drainsSection
+	DrainLink   string     // to the preview of a drain of this node
 	Checks      []checkRow // node-level checks only
 	Others      int
 	Maintenance *maintenance
@@ -48,18 +52,24 @@ type nodeData struct {
 
 type nodeService struct {
 	*catalog.Service
-	State string
-	Tags  []string
-	More  int
+	State   string
+	Drained bool
+	Tags    []string
+	More    int
 }
 
-// node loads one node with its checks and services.
+// node loads the one page of a machine: its checks, services, drains and enrolment.
 func node(c *call, pg *page) error {
 	name := c.part(1)
 	pg.Title, pg.samePath = name, []string{"nodes"}
 	out, err := readLive(c, pg, rpc.CatalogNode, &rpc.NodeRequest{ReadOptions: c.options(), Node: name})
 	if err != nil {
 		return err
+	}
+	d := &nodeData{Node: out.Node, Machine: machineNamed(c, pg, name)}
+	if out.Node == nil && d.Machine != nil {
+		pg.Data = d
+		return nil
 	}
 	if out.Node == nil {
 		return missing("This node is not registered in " + c.dc + ", or your token may not read it.")
@@ -68,12 +78,12 @@ func node(c *call, pg *page) error {
 	if err != nil {
 		return err
 	}
-	d := &nodeData{Node: out.Node}
 	pg.Data = d
+	d.readDrains(c, pg, out.Services)
 	own, byService := []*catalog.Check(nil), map[string][]*catalog.Check{}
 	for _, ch := range checks.Checks {
+		d.Health.Add(summary.OfCheck(ch))
 		if ch.ServiceID == "" {
-			d.Health.Add(summary.OfCheck(ch))
 			own = append(own, ch)
 			continue
 		}
@@ -90,6 +100,7 @@ func node(c *call, pg *page) error {
 	for _, s := range list {
 		status := summary.OfInstance(&catalog.Instance{Checks: slices.Concat(byService[s.ID], own)})
 		row := nodeService{Service: s, State: stateOf(status), Tags: s.Tags}
+		row.Drained = (&catalog.Instance{Node: out.Node, Service: s}).DrainedBy(d.Drains.active...)
 		if len(row.Tags) > tagsShown {
 			row.Tags, row.More = row.Tags[:tagsShown], len(row.Tags)-tagsShown
 		}
@@ -101,4 +112,12 @@ func node(c *call, pg *page) error {
 		d.More = len(sessions.Sessions) - len(d.Sessions)
 	}
 	return nil
+}
+
+func (d *nodeData) readDrains(c *call, pg *page, services []*catalog.Service) {
+	d.Drains = selectDrains(c, pg, "", func(drain *catalog.Drain) bool { return drain.Touches(d.Node, services) })
+	isOwn := func(drain *catalog.Drain) bool { return drain.Node() != "" && drain.Service == "" }
+	if d.Drains.MayWrite && !slices.ContainsFunc(d.Drains.Drains, isOwn) {
+		d.DrainLink = c.link(c.dc, "drains") + "?" + url.Values{"node": {d.Node.Name}, "back": {d.Drains.Back}}.Encode()
+	}
 }

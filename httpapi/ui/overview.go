@@ -26,6 +26,7 @@ type overviewData struct {
 	*summaryData // nil if no server answers
 	Headline     finding
 	Also         []finding
+	Lines        []situation.Line // for the first services that are down or degraded, if one is down
 	Tiles        []tile
 	Groups       []*summary.Group
 	Shown        []*site
@@ -84,6 +85,9 @@ func overview(c *call, pg *page) error {
 	}
 	d.Drains = now.drains[:min(len(now.drains), c.limit(drainsOnOverview))]
 	d.MoreDrains = len(now.drains) - len(d.Drains)
+	if n := report.Services; n != nil && n.Down.Count > 0 {
+		d.Lines = report.Lines(n.Down.First, n.Degraded.First)
+	}
 	findings := now.findings()
 	d.Headline, d.Also, d.Tiles = findings[0], findings[1:], now.tiles()
 	return nil

@@ -57,7 +57,10 @@ func filtersOf(c *call) filters {
 // services loads the list of services with their health.
 func services(c *call, pg *page) error {
 	pg.Title = "Services"
-	_, err := summaryPage(c, pg, summary.Services, servicesPerPage)
+	d, err := summaryPage(c, pg, summary.Services, servicesPerPage)
+	if err == nil {
+		d.markFailovers(c, pg)
+	}
 	return err
 }
 

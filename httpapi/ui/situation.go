@@ -66,8 +66,6 @@ func (s *scene) findings() (all []finding) {
 			f.State = degraded
 			f.Title += " here, answered from " + shorten(from, shortText)
 			f.Text = "Clients get healthy instances by failover. " + f.Text
-		} else if impact, _ := s.report.ImpactOn(n); impact != "" {
-			f.Text = sentence(impact) + " " + f.Text
 		}
 		all = append(all, f)
 	}
