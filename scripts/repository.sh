@@ -9,7 +9,7 @@ shift 2
 for pair in apt-ftparchive:apt-utils createrepo_c:createrepo-c gpg:gnupg; do
 	command -v "${pair%:*}" >/dev/null || fail "${pair%:*} is missing: install the package ${pair#*:}"
 done
-[ -n "$key" ] || fail "set REPOSITORY_KEY to the name or fingerprint of your OpenPGP key; see docs/guides/install.md"
+[ -n "$key" ] || fail "set REPOSITORY_KEY to the name or fingerprint of your OpenPGP key; see docs/guides/repository.md"
 [ "$(gpg --with-colons --list-secret-keys -- "$key" | grep -c ^sec)" = 1 ] ||
 	fail "REPOSITORY_KEY must match exactly one key of \"gpg --list-secret-keys\""
 [ $# -gt 0 ] || fail "set RELEASES to the directories of the releases"

@@ -143,7 +143,7 @@ func TestPrintedPaths(t *testing.T) {
 func TestOnlyToday(t *testing.T) {
 	aside := regexp.MustCompile(`\s0\.[1-9]\d*\.\d+\b|make (test-|interop|bench|simulate)`)
 	for _, page := range pages(t) {
-		if found := aside.FindString(read(t, page)); found != "" && page != "docs/guides/upgrade.md" && path.Dir(page) != "docs/internals" {
+		if found := aside.FindString(read(t, page)); found != "" && page != "docs/guides/upgrade.md" && path.Dir(page) != "docs/releases" && path.Dir(page) != "docs/internals" {
 			t.Errorf("%s mentions %q", page, found)
 		}
 	}

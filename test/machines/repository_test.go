@@ -13,7 +13,7 @@ import (
 	"consul.internal/test/harness"
 )
 
-const installGuide = "docs/guides/install.md"
+const repositoryGuide = "docs/guides/repository.md"
 
 // publisher runs "make repository" on this machine, and copies the result to a web server.
 type publisher struct {
@@ -88,9 +88,9 @@ func TestRepository(t *testing.T) {
 	getKey := "echo " + privateIPv4.address(serverHost) + " packages.example >>/etc/hosts\n" +
 		"curl -fsS http://packages.example/consul/consul.asc | install -D -m 0644 /dev/stdin "
 	debian.run("rm -rf /etc/apt/sources.list* /etc/apt/apt.conf.d/*\n" + getKey + "/etc/apt/keyrings/consul.asc\n" +
-		file("/etc/apt/sources.list.d/consul.sources", guideFile(t, installGuide, "consul.sources")))
+		file("/etc/apt/sources.list.d/consul.sources", guideFile(t, repositoryGuide, "consul.sources")))
 	redhat.run(rpmDependencies() + getKey + "/etc/pki/rpm-gpg/consul.asc\n" +
-		file("/etc/yum.repos.d/consul.repo", guideFile(t, installGuide, "consul.repo")))
+		file("/etc/yum.repos.d/consul.repo", guideFile(t, repositoryGuide, "consul.repo")))
 	debian.run(aptUpdate + " && apt install -y consul && consul init")
 	redhat.run(dnf + "install consul && consul init")
 
