@@ -60,7 +60,7 @@ func (s *Ops) Use(k *identity.Keeper, p Pools) { s.keeper, s.pools = k, p }
 func (s *Ops) Enrolled() bool { return s.keeper != nil }
 
 func (s *Ops) errNotEnrolled() error {
-	return fault.Newf(fault.Conflict, `server %s of %s is not enrolled: see "An existing cluster" in docs/guides/enrolment.md; `+
+	return fault.Newf(fault.Conflict, `server %s of %s is not enrolled: see "An existing cluster" in docs/guides/enrol-existing.md; `+
 		`if another server is, make it the leader with "consul operator raft transfer-leader"`, s.Config.Node, s.Config.Datacenter)
 }
 

@@ -65,7 +65,7 @@ func (l *layout) checkFiles() error {
 		}
 		if keys = slices.DeleteFunc(keys, leavesClusterOpen); len(keys) > 0 {
 			return fmt.Errorf(`this machine is already configured, because %s sets %s: move that file away, `+
-				`or see "An existing cluster" in docs/guides/enrolment.md`, path, strings.Join(keys, ", "))
+				`or see "An existing cluster" in docs/guides/enrol-existing.md`, path, strings.Join(keys, ", "))
 		}
 	}
 	_, err = l.readFiles()

@@ -3,9 +3,6 @@ first fra-1 10.0.0.1
 machine web-1 10.0.0.11
 machine ams-1 10.1.0.1
 machine db-1 10.1.0.11
-machine old-1 10.2.0.1
-machine old-2 10.2.0.2
-machine old-client 10.2.0.11
 
 # The branch is behind a router that translates addresses. Nothing else has a route to it.
 machine router 10.9.0.1
@@ -23,7 +20,7 @@ ip addr add 192.168.1.2/24 dev eth0
 ip route replace default via 192.168.1.1
 END
 
-package fra-1,web-1,ams-1,db-1,shop-1,old-1,old-2,old-client
+package fra-1,web-1,ams-1,db-1,shop-1
 machine upstream 10.0.0.53
 at upstream <<<'setsid consul agent -dev -client=10.0.0.53 -dns-port=53 -domain=example >/dev/null 2>&1 &'
 
@@ -31,34 +28,4 @@ at upstream <<<'setsid consul agent -dev -client=10.0.0.53 -dns-port=53 -domain=
 at fra-1,ams-1 <<END
 systemctl start consul
 consul kv put before enrolment
-END
-
-# The cluster that was set up by hand.
-echo 0b8f5d1e-6c1a-4f0e-9a55-3d2b7c9e4a10 >management.token
-consul tls ca create
-consul tls cert create -server
-consul tls cert create -client
-at old-2,old-1,old-client <<'END'
-case $(hostname) in
-old-2) role=server keys='server = true bootstrap_expect = 1' ;;
-old-1) role=server keys='server = true' ;;
-*) role=client keys= ;;
-esac
-install -D -m 0644 -t /etc/consul.d/tls consul-agent-ca.pem dc1-$role-consul-0*.pem
-cat >/etc/consul.d/agent.hcl <<HCL
-$keys
-bind_addr  = "{{ GetPrivateIP }}"
-retry_join = ["10.2.0.1", "10.2.0.2"]
-encrypt    = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
-acl { enabled = true tokens { initial_management = "$(<management.token)" agent = "$(<management.token)" } }
-tls {
-  internal_rpc {
-    ca_file   = "/etc/consul.d/tls/consul-agent-ca.pem"
-    cert_file = "/etc/consul.d/tls/dc1-$role-consul-0.pem"
-    key_file  = "/etc/consul.d/tls/dc1-$role-consul-0-key.pem"
-    verify_incoming = true verify_outgoing = true verify_server_hostname = true
-  }
-}
-HCL
-systemctl start consul
 END
