@@ -13,12 +13,12 @@ var (
 	MachineRefused = Problem{
 		Code: "machine-refused", Topic: "enrolment", Severity: Down,
 		Meaning: "The servers refuse this machine, usually because it was revoked.",
-		Remedy:  do(`see "Enrol a machine again" in docs/guides/enrolment.md`),
+		Remedy:  do(`see "Enrol a machine again" in docs/guides/revoke.md`),
 	}
 	IdentityDamaged = Problem{
 		Code: "identity-damaged", Topic: "enrolment", Severity: Degraded,
 		Meaning: "The machine's identity cannot be read.",
-		Remedy:  do(`see "Enrol a machine again" in docs/guides/enrolment.md`),
+		Remedy:  do(`see "Enrol a machine again" in docs/guides/revoke.md`),
 	}
 	IdentityUnsaved = Problem{
 		Code: "identity-unsaved", Topic: "enrolment", Severity: Degraded,

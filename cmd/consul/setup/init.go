@@ -112,7 +112,7 @@ func (r *initRun) found() error {
 	}
 	switch {
 	case exists(r.configFile()) && !exists(r.progressFile):
-		return fmt.Errorf(`%s exists, but the machine's identity is lost: see "Enrol a machine again" in docs/guides/enrolment.md`, r.configFile())
+		return fmt.Errorf(`%s exists, but the machine's identity is lost: see "Enrol a machine again" in docs/guides/revoke.md`, r.configFile())
 	case exists(filepath.Join(r.dataDir, "raft")) && !r.hasDefaultServer():
 		return fmt.Errorf(`%s contains the data of another server: move it away, or see "An existing cluster" in docs/guides/enrol-existing.md`,
 			r.dataDir)

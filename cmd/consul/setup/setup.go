@@ -67,7 +67,7 @@ func (s *setup) run(ctx context.Context, create func(context.Context) error, rep
 	case err != nil:
 		return err
 	case s.node != "" && s.node != id.Self.Name, s.datacenter != "" && s.datacenter != id.Self.Site.Datacenter, !repeats(&id.Self):
-		return fmt.Errorf(`this machine is already %s: see "Enrol a machine again" in docs/guides/enrolment.md`, describe(&id.Self))
+		return fmt.Errorf(`this machine is already %s: see "Enrol a machine again" in docs/guides/revoke.md`, describe(&id.Self))
 	case s.domain != "" && s.domain != id.Ledger.Domain:
 		return fmt.Errorf("this cluster already has the domain %s, which is permanent: set alt_domain for a second one", id.Ledger.Domain)
 	case !exists(s.progressFile) && (!s.packaged || unitIsOn(ctx)):
@@ -98,7 +98,7 @@ func (s *setup) repeat(ctx context.Context, id *trust.Identity) error {
 		return s.resolver.On(ctx)
 	}
 	s.Say("This machine is already %s. Nothing was changed.", describe(&id.Self))
-	s.Say(`To change its settings, edit %s. For a new identity, see "Enrol a machine again" in docs/guides/enrolment.md.`, s.configFile())
+	s.Say(`To change its settings, edit %s. For a new identity, see "Enrol a machine again" in docs/guides/revoke.md.`, s.configFile())
 	return nil
 }
 
