@@ -82,7 +82,7 @@ var (
 		Remedy: do(`first start all other servers of this site, also those that "%s" does not list, because they may have the later data`,
 			cmd{"consul", "machines"}),
 		OnlyIf: "they were put back too",
-		Final: do(`revoke the machines again, and then run "%s"; see "The servers were put back to an image" in docs/guides/enrolment.md`,
+		Final: do(`revoke the machines again, and then run "%s"; see "The servers were put back to an image" in docs/guides/enrolment-repairs.md`,
 			cmd{"consul", "confirm", "{CODE}"}),
 	}
 	RootForgotten = Problem{
@@ -90,20 +90,20 @@ var (
 		Meaning: "A client agent has a later root than this server.",
 		Remedy:  do("start all other servers of this site"),
 		OnlyIf:  "they lack that root too",
-		Final: do(`restore a snapshot from after "%s"; see "The servers were put back to an image" in docs/guides/enrolment.md`,
+		Final: do(`restore a snapshot from after "%s"; see "The servers were put back to an image" in docs/guides/enrolment-repairs.md`,
 			cmd{"consul", "tls", "ca", "replace"}),
 	}
 	ServerRefusesServer = Problem{
 		Code: "server-refuses-server", Topic: "enrolment", Severity: Down,
 		Meaning: "A server of this site refuses this one, and may lead a second history.",
-		Remedy:  do(`stop {NAME}, and see "The servers were put back to an image" in docs/guides/enrolment.md`),
+		Remedy:  do(`stop {NAME}, and see "The servers were put back to an image" in docs/guides/enrolment-repairs.md`),
 		OnlyIf:  "its disk was put back",
 		Final:   do(`run "%s" here, and enrol it again`, cmd{"consul", "revoke", "{NAME}"}),
 	}
 	ServerPutBack = Problem{
 		Code: "server-put-back", Topic: "enrolment", Severity: Down,
 		Meaning: "A server has older gossip keys or an older root than this machine.",
-		Remedy: do(`run "%s" on that server; see "The servers were put back to an image" in docs/guides/enrolment.md`,
+		Remedy: do(`run "%s" on that server; see "The servers were put back to an image" in docs/guides/enrolment-repairs.md`,
 			cmd{"consul", "status"}),
 	}
 	SiteLostData = Problem{

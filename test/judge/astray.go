@@ -12,7 +12,7 @@ import (
 )
 
 // This file has the one repair that an agent may need: "consul join". The manual prescribes it if a client agent or a branch knows no
-// present address of its servers (docs/reference/cluster.md, "Leaving and failing"; docs/guides/enrolment.md, "The servers have new addresses").
+// present address of its servers (docs/reference/cluster.md, "Leaving and failing"; docs/guides/enrolment-repairs.md, "The servers have new addresses").
 
 // astrayLimit is how long the operator waits for such an agent to return by itself.
 const astrayLimit = 15 * time.Second
