@@ -179,7 +179,7 @@ func (s *Ops) describeRevocation(id *identity.State, revoked *trust.Ledger) *rpc
 	}
 	for site := range revoked.RevokedSites {
 		if isHub := func(o trust.Site) bool { return o.ID == site && !o.Branch }; len(id.Branches) > 0 && slices.ContainsFunc(id.Ledger.Sites(), isHub) {
-			warn(`a branch whose hub this was is cut off until you give it another one: see "Branches" in docs/guides/enrolment.md`)
+			warn(`a branch whose hub this was is cut off until you give it another one: see "Branches" in docs/guides/invitations.md`)
 		}
 	}
 	if id.Ledger.Adopted {

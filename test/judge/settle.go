@@ -146,7 +146,7 @@ func (w *world) copied(dc model.Datacenter, s scope) bool {
 	return s == global || (s == tokens && w.copies[dc]) || (s == zones && !w.zoneless[dc])
 }
 
-// reachesBranches reports whether a branch gets copies of a kind (docs/guides/enrolment.md, "Branches").
+// reachesBranches reports whether a branch gets copies of a kind (docs/guides/invitations.md, "Branches").
 func (k *objectKind) reachesBranches() bool {
 	return slices.Contains([]string{"policies", "roles", "dns-zones", "config-entries"}, k.part)
 }
