@@ -79,7 +79,7 @@ func (p *checker) localResolver(ctx context.Context) {
 				"or set ports { dns = 53 } and recursors for the agent, and write into /etc/resolv.conf:\nnameserver %s",
 			dnsmasqLine(at, domain), at.Addr())
 		if slices.ContainsFunc(servers, netip.Addr.IsLoopback) {
-			cure = fmt.Sprintf("let this machine's own resolver forward %s to %s; docs/guides/forwarding.md has the lines for unbound and BIND", domain, at)
+			cure = fmt.Sprintf("let this machine's own resolver forward %s to %s; docs/guides/forwarding-by-hand.md has the lines for unbound and BIND", domain, at)
 		} else if at.Port() == dnsPort {
 			cure = "give the agent recursors, and write into /etc/resolv.conf:\nnameserver " + at.Addr().String()
 		}

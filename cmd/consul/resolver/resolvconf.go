@@ -78,7 +78,7 @@ func (m *Machine) refusePort() error {
 		return err
 	}
 	if m.portIsTaken() {
-		return errors.New("another resolver on this machine has port 53: let it forward to the agent, as docs/guides/forwarding.md shows")
+		return errors.New("another resolver on this machine has port 53: let it forward to the agent, as docs/guides/forwarding-by-hand.md shows")
 	}
 	return nil
 }

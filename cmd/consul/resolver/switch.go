@@ -30,7 +30,7 @@ func (m *Machine) Refusal(ctx context.Context) error {
 		return m.refusePort()
 	}
 	if m.resolvedBefore(ctx, 246, 0) {
-		return errors.New("systemd-resolved before version 246 cannot ask a server on port 8600: see docs/guides/forwarding.md")
+		return errors.New("systemd-resolved before version 246 cannot ask a server on port 8600: see docs/guides/forwarding-by-hand.md")
 	}
 	if _, err := m.Run(ctx, "ip", "-V"); err != nil {
 		return errors.New("the ip command, which creates the link for systemd-resolved, is missing: install iproute2")

@@ -148,7 +148,7 @@ func TestResolved(t *testing.T) {
 		"ip link set peer up; ip link set lan up")
 	server, client := serverAndClient(t, "-recursor="+siteAddr)
 	lab.Consul(t, server, "services", "register", "-name=web", "-address=10.0.9.9")
-	page, err := os.ReadFile("../../../docs/guides/forwarding.md")
+	page, err := os.ReadFile("../../../docs/guides/forwarding-by-hand.md")
 	lab.Must(t, err)
 	_, file, _ := strings.Cut(string(page), "file=/etc/systemd/resolved.conf.d/consul.conf\n")
 	file, _, _ = strings.Cut(file, "```")
