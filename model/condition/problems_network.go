@@ -155,6 +155,6 @@ var (
 	NodeRunsTwice = Problem{
 		Code: "node-runs-twice", Topic: "agents", Severity: Degraded,
 		Meaning: "Two agents have the same identity, as after a machine was cloned.",
-		Remedy:  do(`stop the agent on the cloned machine; see "Rename or clone a machine" in docs/guides/cluster.md`),
+		Remedy:  do(`stop the agent on the cloned machine; see "Rename or clone a machine" in docs/guides/clones.md`),
 	}
 )

@@ -169,7 +169,7 @@ func AnswerExemptions() []Terms {
 	}, {
 		Name: NameTaken, Limit: successionLimit,
 		Condition: "A linked server with an empty disk is no source until it is in the WAN pool. The limit begins when it reaches all servers.",
-		Permit:    "docs/guides/cluster.md: an agent cannot take the name of another one until that has failed.",
+		Permit:    "docs/guides/clones.md: an agent cannot take the name of another one until that has failed.",
 	}, {
 		Name: NewDisk, Until: "the agent has answered the name again",
 		Condition: "A known name fails after the agent's disk was lost, damaged or put back, or after its DNS token was replaced.",
