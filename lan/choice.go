@@ -155,7 +155,7 @@ func (l *ServerList) withoutForeign(servers []Server) (usable []Server) {
 			foreign[sv.ID] = true
 			if !l.foreign[sv.ID] {
 				l.log.Warn(`a server of another raft cluster is in the gossip pool, and this agent does not use it; `+
-					`see "Two clusters in one pool" in docs/guides/cluster.md`,
+					`see "Two clusters in one pool" in docs/guides/clones.md`,
 					zap.String("server", sv.Name), zap.String("cluster", sv.Cluster), zap.String("own_cluster", own))
 			}
 		}

@@ -112,7 +112,7 @@ var (
 	TwoClusters = Problem{
 		Code: "two-clusters", Topic: "servers", Severity: Degraded,
 		Meaning: "Servers of several clusters share one gossip pool.",
-		Remedy:  do(`decide which cluster to keep, and save a snapshot of each; see "Two clusters in one pool" in docs/guides/cluster.md`),
+		Remedy:  do(`decide which cluster to keep, and save a snapshot of each; see "Two clusters in one pool" in docs/guides/clones.md`),
 	}
 	TwoHistories = Problem{
 		Code: "two-histories", Topic: "servers", Severity: Degraded,

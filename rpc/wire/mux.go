@@ -350,7 +350,7 @@ func (m *Mux) acceptRaft(c net.Conn, state *tls.ConnectionState, plain bool) err
 	case h.Cluster != "" && cluster != "" && h.Cluster != cluster:
 		a = answer{reason: OtherCluster, id: cluster}
 		err = fault.Newf(fault.Conflict,
-			"refused a raft stream from cluster %q; this is cluster %s: see \"Two clusters in one pool\" in docs/guides/cluster.md",
+			"refused a raft stream from cluster %q; this is cluster %s: see \"Two clusters in one pool\" in docs/guides/clones.md",
 			h.Cluster, cluster)
 	case h.To != m.deps.NodeID:
 		a = answer{reason: OtherNode, id: m.deps.NodeID}

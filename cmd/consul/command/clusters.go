@@ -31,7 +31,7 @@ func Clusters(members []*api.AgentMember) []string {
 func (c *Command) WarnOfClusters(client *api.Client) {
 	members, _ := client.Agent().Members(false)
 	if all := Clusters(members); len(all) > 1 {
-		c.Fail("Warning: the servers form %d separate clusters: %s.\nSee \"Two clusters in one pool\" in docs/guides/cluster.md.",
+		c.Fail("Warning: the servers form %d separate clusters: %s.\nSee \"Two clusters in one pool\" in docs/guides/clones.md.",
 			len(all), strings.Join(all, " and "))
 	}
 }
