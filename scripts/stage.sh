@@ -31,6 +31,7 @@ put share/zsh/vendor-completions "$dir/share/zsh/site-functions/_consul" # Debia
 
 # The manual keeps its layout, so that its links work.
 put share/doc/consul {README,ARCHITECTURE,CHANGELOG,CONTRIBUTING,SECURITY}.md
+put share/doc/consul/test test/README.md
 put share/doc/consul/cmd/consul-kubernetes cmd/consul-kubernetes/manifest.yaml
 install -m 0644 LICENSE "$dir/share/doc/consul/copyright"
 if [ -e "$binary.licences" ]; then put share/doc/consul "$binary"*.licences; fi # release.sh writes them
