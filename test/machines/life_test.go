@@ -214,7 +214,7 @@ func (s *site) enrol(withResolver bool) {
 	s.checkRunning(withResolver)
 }
 
-// TestByHand keeps one site running until it is interrupted. See "make machine" in CONTRIBUTING.md.
+// TestByHand keeps one site running until it is interrupted. See "make machine" in test/README.md.
 func TestByHand(t *testing.T) {
 	if *kindByHand == "" {
 		t.Skip("run by make machine")
