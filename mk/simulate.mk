@@ -1,4 +1,4 @@
-# The simulation, and the faults that measure it. CONTRIBUTING.md explains both, and their variables.
+# The simulation, and the faults that measure it. test/README.md explains both, and their variables.
 
 # The agents' disks are in memory where Linux offers that.
 IN_MEMORY = $(if $(wildcard /dev/shm),TMPDIR=/dev/shm GOTMPDIR=$(or $(GOTMPDIR),$(TMPDIR),/tmp))
@@ -10,7 +10,7 @@ SHRINK_TIME = $(patsubst 1,15m,$(or $(SHRINK),$(if $(PLAN),0,1)))
 GIVEN = $(foreach name,$(.VARIABLES),$(if $(filter command,$(origin $(name))),$(name)))
 WARN_UNKNOWN = $(foreach name,$(filter-out GO% BUILD TMPDIR JOBS $(1),$(GIVEN)),$(warning $(name) has no effect; make $@ takes $(1)))
 
-simulate: ## run whole agents in fake time under random faults (SEEDS=50 or FOR=1h; more in CONTRIBUTING.md)
+simulate: ## run whole agents in fake time under random faults (SEEDS=50 or FOR=1h; more in test/README.md)
 	$(if $(filter 0,$(ROUNDS)),$(error ROUNDS must be positive))
 	$(if $(filter 0,$(SCHEDULE)),$(error SCHEDULE must be positive; THREADS=1 uses real threads))
 	$(if $(and $(PLAN),$(SEED)),$(error SEED has no effect on a PLAN; SCHEDULE chooses another schedule))

@@ -1,5 +1,5 @@
 // Command simulate runs plans of the simulation, each in a process of its own. "make simulate" runs it in the root of the repository,
-// and CONTRIBUTING.md explains its variables.
+// and test/README.md explains its variables.
 package main
 
 import (
