@@ -22,8 +22,8 @@ type assignment struct {
 	at         hclconf.Range
 }
 
-// warnOverridden warns of the values on an enrolled machine that a later source replaces. There, the operator has not chosen the order of
-// the files. The warnings omit the values, which may be secrets.
+// warnOverridden warns of the values on an enrolled machine that a later source replaces, unless the operator has named
+// both sources, and so has chosen their order. The warnings omit the values, which may be secrets.
 func (l *loader) warnOverridden() {
 	if _, enrolled := l.where["identity_dir"]; !enrolled {
 		return
@@ -37,6 +37,7 @@ func (l *loader) warnOverridden() {
 		original, isPackaged := packaged[a.key]
 		switch {
 		case a.value == winner.value:
+		case name != PackagedFile && name != EnrolmentFile && filepath.Base(winner.at.Filename) != EnrolmentFile:
 		case name == PackagedFile && isPackaged && a.value == original:
 		case name == EnrolmentFile && winner.at.Start.Line > 0: // a later file is the way to change its keys
 		default:
