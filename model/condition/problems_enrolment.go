@@ -43,7 +43,7 @@ var (
 	OldTokens = Problem{
 		Code: "old-tokens", Topic: "enrolment", Severity: Degraded,
 		Meaning: "Some machines still have the tokens from before a new root.",
-		Remedy: do(`if these machines or their servers run release 0.4.0, upgrade them; otherwise run "%s"`,
+		Remedy: do(`if these machines or their servers run an unsupported release, upgrade them; otherwise run "%s"`,
 			cmd{"consul", "federation", "status"}),
 	}
 	CertificateNotRenewed = Problem{
