@@ -14,4 +14,18 @@
 //
 // The package does no I/O. It reproduces decisions that the slow path has already made, with one rule of its own: Negative.Split
 // parses plain names of services and nodes, so that a name that was never asked for can get NXDOMAIN.
+//
+// These queries use the slow path, which takes several times as long:
+//
+//   - the first one for a name, and the first one after a large answer has changed
+//   - one query a second among those that need the list of datacenters
+//   - queries with EDNS options other than a cookie and a client subnet
+//   - SVCB, HTTPS and DNS-SD answers to queries with upper case letters
+//   - aliases, prepared queries, SERVFAIL, and outside names that are not cached, are stale, are reverse names or have a CNAME chain from
+//     several sources
+//   - several instances with `sort = "near"`
+//   - SRV answers of names without a traffic policy whose instances share both address and port
+//   - SRV answers with a target that is outside the zone or is the name of a service
+//   - services with `dns-answer-limit`, except for the addresses of a name with a traffic policy
+//   - addresses of `all` that `a_record_limit` cuts in one of the datacenters
 package fastpath
