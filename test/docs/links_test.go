@@ -139,11 +139,13 @@ func TestPrintedPaths(t *testing.T) {
 	}
 }
 
-// TestOnlyToday keeps notes on releases in the guide to upgrades, and test targets in CONTRIBUTING.md and beside measured figures.
+// TestOnlyToday keeps notes on releases on their pages and in the guide to upgrades, and test targets in CONTRIBUTING.md and
+// beside measured figures.
 func TestOnlyToday(t *testing.T) {
 	aside := regexp.MustCompile(`\s0\.[1-9]\d*\.\d+\b|make (test-|interop|bench|simulate)`)
 	for _, page := range pages(t) {
-		if found := aside.FindString(read(t, page)); found != "" && page != "docs/guides/upgrade.md" && path.Dir(page) != "docs/releases" && path.Dir(page) != "docs/internals" {
+		isExempt := page == "docs/guides/upgrade.md" || path.Dir(page) == "docs/releases" || path.Dir(page) == "docs/internals"
+		if found := aside.FindString(read(t, page)); found != "" && !isExempt {
 			t.Errorf("%s mentions %q", page, found)
 		}
 	}
