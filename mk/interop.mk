@@ -35,6 +35,9 @@ interop-mesh-traefik: build ### have Traefik with connectAware connect into the 
 interop-ui: build ### open the web UI in headless Chromium against two datacenters (root; installs it on Debian); screenshots in build/ui
 	@$(WITH_BINARY) GO=$(GO) scripts/interop-ui.sh
 
+interop-site: site ### open the manual's site in Chromium, follow its links and search it (root; needs mdBook)
+	@MANUAL_SITE=$(abspath $(BUILD)/site) RUN='^TestManual$$' GO=$(GO) scripts/interop-ui.sh
+
 interop-oidc: build ### log in at a real OpenID provider with Chromium, consul login and the Go client (root; needs npm)
 	@$(WITH_BINARY) GO=$(GO) scripts/interop-oidc.sh
 

@@ -19,9 +19,13 @@ test-portable: ### run the quick start on Linux with the code for macOS and Free
 release: build ## make the files of a release for all platforms in build/release (needs zip; SIGNING_KEY)
 	@GO=$(GO) scripts/release.sh $(BINARY) $(BUILD)
 
+site: ## build the manual as a static site in build/site (needs mdBook)
+	@scripts/site.sh $(BUILD)/site
+
 RELEASES ?= $(BUILD)/release
-repository: ## make a signed repository for apt and dnf in build/repository (REPOSITORY_KEY, RELEASES)
+repository: $(if $(wildcard $(BUILD)/site),site,$(filter site,$(MAKECMDGOALS))) ## make a signed repository for apt and dnf in build/repository (REPOSITORY_KEY, RELEASES)
 	@scripts/repository.sh $(BUILD)/repository "$$REPOSITORY_KEY" $(RELEASES)
+	@if [ -d $(BUILD)/site ]; then cp -a $(BUILD)/site $(BUILD)/repository/manual; fi
 
 test-repository: build ### upgrade throw-away machines from a repository with apt and dnf, and run the RPM's scripts (root)
 	@bash -ec '. scripts/debian.sh; debian apt-utils createrepo-c gnupg rpm dnf'
