@@ -26,7 +26,7 @@ type overviewData struct {
 	*summaryData // nil if no server answers
 	Headline     finding
 	Also         []finding
-	Lines        []situation.Line // for the first services that are down or degraded, if one is down
+	Lines        []situation.Line // for the first services that are down
 	Tiles        []tile
 	Groups       []*summary.Group
 	Shown        []*site
@@ -85,8 +85,9 @@ func overview(c *call, pg *page) error {
 	}
 	d.Drains = now.drains[:min(len(now.drains), c.limit(drainsOnOverview))]
 	d.MoreDrains = len(now.drains) - len(d.Drains)
-	if n := report.Services; n != nil && n.Down.Count > 0 {
-		d.Lines = report.Lines(n.Down.First, n.Degraded.First)
+	if n := report.Services; n != nil {
+		d.Lines = report.Lines(n.Down.First, nil)
+		d.Lines = d.Lines[:min(len(d.Lines), c.limit(len(d.Lines)))]
 	}
 	findings := now.findings()
 	d.Headline, d.Also, d.Tiles = findings[0], findings[1:], now.tiles()
