@@ -187,6 +187,6 @@ var (
 	PeerCertificateExpires = Problem{
 		Code: "peer-certificate-expires", Topic: "certificates", Severity: Advice,
 		Meaning: "Another agent's certificate expires soon.",
-		Remedy:  do("replace that agent's certificate unless you have done so since it connected, or enrol it (docs/guides/enrolment.md)"),
+		Remedy:  do("replace that agent's certificate unless you have done so since it connected, or enrol it (docs/guides/enrol-existing.md)"),
 	}
 )

@@ -53,7 +53,7 @@ func unsupported(text, current string) (found []string) {
 		return n
 	}
 	newest, _ := strconv.Atoi(strings.Split(current, ".")[1])
-	text = regexp.MustCompile(`\[[\d.]+\]\(releases/[^)]+\)`).ReplaceAllString(versionTable.ReplaceAllString(text, ""), "")
+	text = regexp.MustCompile(`(\[[\d.]+\]\()?releases/[\d.]+md`).ReplaceAllString(versionTable.ReplaceAllString(text, ""), "")
 	for _, m := range releaseNumber.FindAllStringSubmatch(text, -1) {
 		if minor(m) <= newest-supportedReleases {
 			found = append(found, m[1])

@@ -29,7 +29,7 @@ changes if a lookup fails. Repeat it after the machine has got other name server
 Removing the package runs this command.`),
 		"resolver convert": newCommand("convert", "Converts the resolver settings of an earlier release", (*Machine).Convert,
 			`An upgrade runs this command before it restarts the agent. It leaves files alone that were
-written or changed by hand. See docs/guides/upgrade.md.`),
+written or changed by hand. See docs/releases/0.5.0.md.`),
 		"resolver follow": newCommand("follow", "Keeps systemd-resolved's routes up to date", (*Machine).follow,
 			`The unit consul-resolver runs this command. It creates the link consul-dns, and gives it the
 agent's domains and zones as routing domains. When the agent starts, it makes systemd-resolved

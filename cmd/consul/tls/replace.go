@@ -13,7 +13,7 @@ func tlsCAReplaceCommand(a *command.App) *command.Command {
 		`Creates a new root, which the former one signs. All enrolled machines renew their
 certificates, and the gossip keys are replaced. Machines that are off catch up when they
 return. If a server outside a branch was ever revoked, the machines also get new tokens.
-It needs a global token with acl:write and operator:write. See docs/guides/enrolment.md.`).WithClient(false)
+It needs a global token with acl:write and operator:write. See docs/guides/revoke.md.`).WithClient(false)
 	tokens := c.Flags.Bool("tokens", false, "Give the machines new tokens in any case, for example because a snapshot was stolen.")
 	return c.DoWithClient(func(client *api.Client) error {
 		var out struct {
