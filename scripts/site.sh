@@ -11,8 +11,8 @@ mkdir "$work/src"
 cp packaging/site/* "$work/"
 cp --parents -t "$work/src" {README,ARCHITECTURE,CHANGELOG,CONTRIBUTING,SECURITY}.md test/README.md cmd/consul-kubernetes/manifest.yaml
 find docs -type f \( -name '*.md' -o -name '*.png' -o -name '*.svg' \) -exec cp --parents -t "$work/src" {} +
-# The words after a block's language are options of test/docs.
-find "$work/src" -name '*.md' -exec sed -i -E 's/^(```[a-z]+) .*/\1/' {} +
+# The words after a block's language are options of test/docs. The highlighter knows neither hcl nor conf.
+find "$work/src" -name '*.md' -exec sed -i -E 's/^(```[a-z]+) .*/\1/; s/^```(hcl|conf)$/```text/' {} +
 
 # The sidebar follows the index. Subsections and table rows become groups, and each page appears at its first link.
 awk '
