@@ -23,7 +23,7 @@ type assignment struct {
 }
 
 // warnOverridden warns of the values on an enrolled machine that a later source replaces, unless the operator has named
-// both sources, and so has chosen their order. The warnings omit the values, which may be secrets.
+// both files, and so has chosen their order. The warnings omit the values, which may be secrets.
 func (l *loader) warnOverridden() {
 	if _, enrolled := l.where["identity_dir"]; !enrolled {
 		return
@@ -35,11 +35,12 @@ func (l *loader) warnOverridden() {
 	for _, a := range l.assignments {
 		winner, name := last[a.key], filepath.Base(a.at.Filename)
 		original, isPackaged := packaged[a.key]
+		byFile := winner.at.Start.Line > 0
 		switch {
 		case a.value == winner.value:
-		case name != PackagedFile && name != EnrolmentFile && filepath.Base(winner.at.Filename) != EnrolmentFile:
+		case byFile && name != PackagedFile && name != EnrolmentFile && filepath.Base(winner.at.Filename) != EnrolmentFile:
 		case name == PackagedFile && isPackaged && a.value == original:
-		case name == EnrolmentFile && winner.at.Start.Line > 0: // a later file is the way to change its keys
+		case name == EnrolmentFile && byFile: // a later file is the way to change its keys
 		default:
 			remedy := cmp.Or(identityRemedy(a.key), "set it there")
 			l.warn(a.at, fmt.Sprintf("%s has no effect, because %s overrides it: %s", a.key, hclconf.Place(winner.at), remedy))

@@ -35,6 +35,11 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	if d.moving {
 		return fault.Newf(fault.Unavailable, "the agent is moving to another address; reload again in a moment")
 	}
+	if d.keeper != nil && next.Paths.IdentityDir == d.settings.Paths.IdentityDir {
+		if err := next.CheckIdentity(d.keeper.State().Identity); err != nil { // a restart would fail
+			return err
+		}
+	}
 	httpCfg := next.HTTP
 	dnsOn, httpOn := len(next.DNS.Addrs) > 0 && d.dns != nil, httpCfg.On() && d.http != nil
 	if dnsOn {

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"consul.internal/configs"
 	"consul.internal/model/condition"
@@ -112,6 +115,22 @@ func tryCommand(line []string, u *User) error {
 	}
 	if faults := u.CheckFiles(s); len(faults) > 0 {
 		return errors.New(faults[0].Text)
+	}
+	return tryListeners(s)
+}
+
+// tryListeners asks the kernel whether the agent may listen at its addresses, because ip_nonlocal_bind can allow foreign ones.
+func tryListeners(s *configs.Settings) error {
+	a := &s.Addresses
+	dns := slices.DeleteFunc(slices.Concat(a.DNS, a.DNSTLS), func(at netip.AddrPort) bool { return slices.Contains(s.DNS.Shared(), at.Addr()) })
+	for _, at := range slices.Concat(dns, a.HTTP, a.HTTPS, a.Steered) {
+		socket, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(at.Addr(), 0)))
+		if errors.Is(err, syscall.EADDRNOTAVAIL) {
+			return fmt.Errorf("no network interface has the address %s: correct client_addr, or the block addresses", at.Addr())
+		}
+		if err == nil {
+			_ = socket.Close() // nothing was sent
+		}
 	}
 	return nil
 }

@@ -68,6 +68,7 @@ func TestStartWithTheUnitsDirectory(t *testing.T) {
 		{"/etc/consul.d", line, true},
 		{"/etc/consul@a.d/", line, true},
 		{"/etc/consul.d", line + " -bind=127.0.0.1", false},
+		{"/etc/consul.d", line + " -bind=127.0.0.1 -client=203.0.113.9", true},
 		{"/etc/consul.d", line + " $OPTIONS", false},
 		{"/etc/consul.d", "", false}, // no systemd, as in the build of an image
 		{"/etc/consul.d/a.hcl", line, false},
