@@ -51,7 +51,7 @@ func (d *TokenUse) Problem() string {
 func (r Review) Remedy(d *TokenUse) string {
 	if d.Accessor != "" && d.Accessor == r.EnrolledToken && len(d.Lacks) > 0 && d.Lacks[0].Resource == Service {
 		return fmt.Sprintf("on the machine with the management token, run: sudo consul allow -datacenter=%s -service=%s %s",
-			shell.Word(r.Datacenter), shell.Word(d.Lacks[0].Name), shell.Args(r.Node))
+			shell.Word(r.Datacenter), shell.Word(strings.ToLower(d.Lacks[0].Name)), shell.Args(r.Node))
 	}
 	switch d.Kind {
 	case "":

@@ -13,7 +13,7 @@ func TestInitWithFilesAndDomain(t *testing.T) {
 	first, client := newDirMachine(t, "first"), newDirMachine(t, "client")
 	packaged := string(harness.Good(os.ReadFile("../../configs/samples/consul.d/agent.hcl"))(t))
 	first.write("config/agent.hcl", packaged+`log_level = "warn"`)
-	first.write("config/web.hcl", `service { name = "web" }`)
+	first.write("config/web.hcl", `service { name = "Web" }`)
 	first.setUp("init -datacenter=fra -domain=Svc.Corp.Example.", "", 0, "DNS listens only on loopback")
 	first.setUp("init -domain=svc.corp.example", "", 0, "Nothing was changed")
 	first.setUp("init -domain=other", "", 1, "which is permanent")
@@ -37,6 +37,9 @@ func TestInitWithFilesAndDomain(t *testing.T) {
 		first.write("config/"+tt.file, tt.text)
 		if code, _, errs := execute(t, "validate", first.home+"/config"); code != tt.code || !regexp.MustCompile(tt.want).MatchString(errs) {
 			t.Errorf("validate with %s: got exit %d and %q, want %d and %q", tt.file, code, errs, tt.code, tt.want)
+		}
+		if tt.code != 0 {
+			first.refuses("enrolled with domain", "reload")
 		}
 		harness.Must(t, os.Remove(first.home+"/config/"+tt.file))
 	}

@@ -124,7 +124,7 @@ func (who asker) nextStep(path string, reason fault.Reason, text string) string 
 	case who.own != nil && service != nil && strings.HasPrefix(path, "/v1/agent/"):
 		return fmt.Sprintf("This machine may not register that service. %s. Allow the service there:\n"+
 			"    sudo consul allow -datacenter=%s -service=%s %s", whereManagement,
-			shell.Word(who.own.Datacenter), shell.Word(service[1]), shell.Args(who.own.Node))
+			shell.Word(who.own.Datacenter), shell.Word(strings.ToLower(service[1])), shell.Args(who.own.Node))
 	case who.own != nil && who.withheldAt != "":
 		return fmt.Sprintf("Root may read the cluster's state and operate this machine, but this needs another token.\n"+
 			"%s. Commands send it only to %s by themselves. If this is that machine, add: -http-addr=%s -token-file=%s",

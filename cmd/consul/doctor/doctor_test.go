@@ -64,7 +64,10 @@ func newWard(t *testing.T) *ward {
 		},
 		dial: func(context.Context, string) error { return nil },
 		web:  &http.Transport{DialContext: dialLoopback, DisableKeepAlives: true},
-		lookup: func(context.Context, string) ([]netip.Addr, error) {
+		lookup: func(_ context.Context, name string) ([]netip.Addr, error) {
+			if strings.HasPrefix(name, "absent.") {
+				return nil, nil
+			}
 			return []netip.Addr{netip.MustParseAddr("10.0.0.9")}, nil
 		},
 		synced: func() (bool, error) { return true, nil },
@@ -320,6 +323,12 @@ func TestPlantedFaults(t *testing.T) {
 		}, "dns", Advice, "dig @127.0.0.1 -p 8600", "server=/consul/127.0.0.1#8600"},
 		"a resolver that ignores its configuration": {func(w *ward) { w.running(); w.m.lookup = lost },
 			"dns", Fault, "names do not resolve", "systemctl restart dnsmasq"},
+		"a wildcard of another name server": {func(w *ward) {
+			w.running()
+			w.m.lookup = func(context.Context, string) ([]netip.Addr, error) {
+				return []netip.Addr{netip.MustParseAddr("192.0.2.7")}, nil
+			}
+		}, "dns", Fault, "names do not resolve", "systemctl restart dnsmasq"},
 		"another agent": {func(w *ward) {
 			w.running()
 			w.agent["/v1/agent/self"] = `{"Config":{"NodeName":"other","Datacenter":"dc1"}}`

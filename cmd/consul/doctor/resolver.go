@@ -47,6 +47,15 @@ func (p *checker) switchedResolver(ctx context.Context, domain string) (isOn boo
 	return m.IsOn()
 }
 
+// isWildcard reports whether the addresses of this node's name come from a name server that answers every name in the domain.
+func (p *checker) isWildcard(ctx context.Context, addrs []netip.Addr) bool {
+	if slices.ContainsFunc(addrs, func(a netip.Addr) bool { return a.Unmap() == p.Addresses.AdvertiseLAN }) {
+		return false
+	}
+	others, _ := p.lookup(ctx, "absent.addr."+p.DNS.Domain) // an agent denies this name
+	return len(others) > 0
+}
+
 // localResolver checks whether programs on this machine can resolve the agent's names
 // through the system resolver, and says which configuration is missing.
 func (p *checker) localResolver(ctx context.Context) {
@@ -62,7 +71,7 @@ func (p *checker) localResolver(ctx context.Context) {
 		name := p.Node.Name + ".node." + p.Node.Datacenter + "." + p.DNS.Domain
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
-		if addrs, err := p.lookup(ctx, name); err == nil && len(addrs) > 0 {
+		if addrs, err := p.lookup(ctx, name); err == nil && len(addrs) > 0 && !p.isWildcard(ctx, addrs) {
 			p.found.Pass("dns", "this machine's resolver resolves %s", strings.TrimSuffix(name, "."))
 			return
 		}

@@ -13,7 +13,7 @@ func (m *Machine) RefuseDomain(ctx context.Context, domain string) error {
 	ask := func(name string, qtype uint16) *dns.Msg {
 		return m.ask(ctx, servers[:min(len(servers), maxNameservers)], name, qtype)
 	}
-	if domain != "consul" && resolvesOutside(domain, ask) {
+	if domain != "" && domain != "consul" && resolvesOutside(domain, ask) {
 		return fmt.Errorf("the domain %s resolves at this machine's name servers, so the agent would hide the names in it", domain)
 	}
 	return nil

@@ -77,8 +77,8 @@ func (m *Machine) On(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := m.RefuseDomain(ctx, domainOf(s)); err != nil {
-		return fmt.Errorf("%w. Nothing was changed; let the name servers forward that domain to agents instead", err)
+	if err := cmp.Or(m.RefuseDomain(ctx, domainOf(s)), m.RefuseDomain(ctx, strings.Trim(s.DNS.AltDomain, "."))); err != nil {
+		return fmt.Errorf("%w. Nothing was changed; move those names to another domain first", err)
 	}
 	want, err := m.plan(ctx, s)
 	if port := routing.PortRequest(dataDir); err == nil && (want[port] != "" || m.exists(port)) {

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -39,6 +40,21 @@ func (s *setup) checkNew() (err error) {
 	return nil
 }
 
+// checkDomain refuses a -domain that resolves outside if the machine's resolver will use the agent, and warns of it otherwise.
+func (s *setup) checkDomain(ctx context.Context) error {
+	if !s.packaged {
+		return nil
+	}
+	switch err := s.resolver.RefuseDomain(ctx, s.domain); {
+	case err == nil:
+	case s.useResolver || s.resolver.IsOn():
+		return fmt.Errorf("%w. Nothing was changed; choose an unused domain", err)
+	default:
+		s.Say(`Warning: %v. "consul resolver on" will refuse it.`, err)
+	}
+	return nil
+}
+
 func (l *layout) checkWritable() error {
 	for _, dir := range []string{l.configDir, l.dataDir, l.identityDir} {
 		if err := unix.Access(dir+"/.", unix.W_OK); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -63,8 +79,13 @@ func (l *layout) checkFiles() error {
 		if err != nil {
 			return err
 		}
-		if keys = slices.DeleteFunc(keys, leavesClusterOpen); len(keys) > 0 {
-			return fmt.Errorf(`this machine is already configured, because %s sets %s: move that file away, `+
+		keys = slices.DeleteFunc(keys, leavesClusterOpen)
+		added := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(defaultServerKeys(), key) })
+		if e.Name() == configs.PackagedFile && len(added) > 0 {
+			keys = added
+		}
+		if len(keys) > 0 {
+			return fmt.Errorf(`this machine is already configured, because %s sets %s: remove these keys and use this command's flags, `+
 				`or see "An existing cluster" in docs/guides/enrol-existing.md`, path, strings.Join(keys, ", "))
 		}
 	}
@@ -105,8 +126,12 @@ func (l *layout) hasDefaultServer() bool {
 	keys, _ := keysOf(path) // Validate fails too
 	keys = slices.DeleteFunc(keys, leavesClusterOpen)
 	s, _, err := configs.Validate([]string{path}, "", configs.SystemHost())
-	return err == nil && slices.Equal(keys, []string{"bind_addr", "bootstrap_expect", "data_dir", "server"}) &&
+	return err == nil && slices.Equal(keys, defaultServerKeys()) &&
 		s.Server.Bootstrap && s.Addresses.Bind.IsLoopback()
+}
+
+func defaultServerKeys() []string {
+	return []string{"bind_addr", "bootstrap_expect", "data_dir", "server"}
 }
 
 // leavesClusterOpen reports whether a key says nothing about the machine's cluster or its role there.

@@ -78,12 +78,10 @@ func (s *setup) run(ctx context.Context, create func(context.Context) error, rep
 			return fmt.Errorf("%w. Nothing was changed; correct that, or leave out -resolver", err)
 		}
 	}
-	if s.domain != "" && isNew && s.packaged && (s.useResolver || s.resolver.IsOn()) {
-		if err := s.resolver.RefuseDomain(ctx, s.domain); err != nil {
-			return fmt.Errorf("%w. Nothing was changed; choose an unused domain, or do without the machine's resolver", err)
-		}
-	}
 	if isNew {
+		if err := s.checkDomain(ctx); err != nil {
+			return err
+		}
 		if err := create(ctx); err != nil {
 			return err
 		}

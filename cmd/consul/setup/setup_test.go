@@ -41,7 +41,7 @@ func TestRefusals(t *testing.T) {
 		{line: "enroll", file: "config/a.hcl", text: `log_level = "loud"`, want: "Invalid log level"},
 		{line: "enroll", file: "config/a.hcl", text: `service { name = "web" }`, want: "no invitation was given"},
 		{line: "init -datacenter=service", want: "choose another"},
-		{line: "init", file: "config/agent.hcl", text: `retry_join = ["a"]`, want: "sets retry_join"},
+		{line: "init", file: "config/agent.hcl", text: `server = true domain = "a"`, want: "sets domain:"},
 		{line: "init -domain=.", want: "give a host name"},
 		{line: "init -domain=a..b", want: "give a host name"},
 		{line: "init -domain=corp -restore=setup.go", want: "-domain"},

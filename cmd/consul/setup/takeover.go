@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/agent"
+	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 )
 
@@ -50,6 +51,7 @@ func (r *initRun) newIdentity() (*trust.Identity, error) {
 
 // allow lets the first server register a service that it already has.
 func (r *initRun) allow(f *trust.Founder, name string) {
+	name = catalog.Fold(name) // rights ignore case
 	switch more := append(slices.Clone(f.Services), name); {
 	case slices.Contains(f.Services, name):
 	case trust.CheckServices(more) == nil:
