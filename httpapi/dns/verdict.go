@@ -80,6 +80,10 @@ func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacente
 	case e.Status == "NOERROR" && e.Records > 0:
 		d.State, d.Title = "passing", "The name resolves"
 		diagnoseFailover(&d, e)
+		if e.Steering != nil && e.Steering.Resort != "" {
+			d.State = "warning"
+			d.say("The answer contains %s.", e.Steering.Resort)
+		}
 		if e.Stale {
 			d.State, d.Title = "warning", "The name resolves, but the answer is stale"
 			d.say("This is the last known answer, because the agent gets no current data for the name. It may be outdated.")

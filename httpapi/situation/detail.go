@@ -146,7 +146,7 @@ func (r *reportBuilder) noteDrains(ctx context.Context, applies func(*catalog.Dr
 	for _, d := range out.Drains {
 		if applies(d) {
 			found := d.Conditions()[0]
-			r.add(NewFinding(found.Problem, "", found.Text))
+			r.add(NewFinding(found.Problem, "", found.Text+", unless a name has no other healthy instance"))
 		}
 	}
 }

@@ -32,6 +32,8 @@ func TestExplainNamesTheInstanceThatAnswers(t *testing.T) {
 		f.Insist("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "web", "Failover": ["ams"]}`)
 		want("", "has failed over", "The answer comes from web in ams")
 		want("?dc=ams", `"The name resolves"`)
+		f.Insist("ams1", "PUT /v1/drain", `{"WholeDatacenter": true, "For": "1h"}`)
+		want("", "The answer contains drained instances")
 		reply := f.Insist("fra1", "GET /v1/internal/dns/explain/web.ams.service.consul", "")
 		if !strings.Contains(reply, `"Near":["web.service.ams.consul"`) {
 			f.T.Errorf("a datacenter in the wrong place gets no suggestion: %s", reply)
