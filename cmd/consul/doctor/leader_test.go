@@ -77,7 +77,7 @@ func TestClusterStates(t *testing.T) {
 		"an election": {func(w *ward) { later(w, "/v1/status/leader", `""`) }, ``},
 		"two clusters": {func(w *ward) {
 			w.agent["/v1/agent/members"] = "[" + server("n1", "a", 1) + "," + server("n2", "b", 1) + "," + server("n3", "a", 1) + "]"
-		}, `fault cluster: .*{n1, n3} and {n2} -> .*save a snapshot.*cluster.md\n`},
+		}, `fault cluster: .*{n1, n3} and {n2} -> .*save a snapshot.*clones.md\n`},
 		"another gossip key": {func(w *ward) {
 			w.agent["/v1/agent/self"] = alone
 			delete(w.agent, "/v1/status/leader")

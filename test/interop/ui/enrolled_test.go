@@ -150,7 +150,7 @@ func TestEnrolled(t *testing.T) {
 		b.portray("enrolled-changes")
 		b.await("more room for the object than for the token",
 			`const width = (css) => document.querySelector(css).offsetWidth; return width('td.first') > width('[data-label=Token]')`)
-		b.click("xpath", "//tr[td[1]/a[contains(., 'printer.corp.example')]]//a[.='Undo']")
+		b.click("xpath", "//tr[td[1]//a[contains(., 'printer.corp.example')]]//a[.='Undo']")
 		b.press("Undo this change")
 		b.has("tr", "deleted (an undo)")
 	})
