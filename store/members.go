@@ -189,6 +189,9 @@ func (m Members) Leave(ctx context.Context, removal func(context.Context) error)
 		if len(servers) <= 1 {
 			return nil // a lone server stays in its configuration so that it can restart
 		}
+		if err := m.promoteSuccessor(ctx); err != nil {
+			return err
+		}
 		if err := m.TransferLeadership(ctx, ""); err != nil {
 			return err
 		}

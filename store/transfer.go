@@ -104,6 +104,26 @@ func (t *transfer) awaitNextTerm(ctx context.Context, n *node) bool {
 	return n.CurrentTerm() > t.term
 }
 
+// promoteSuccessor gives a new server its vote before the only voter leaves. Autopilot would wait for the stabilization time, and the
+// datacenter would be left without a quorum.
+func (m Members) promoteSuccessor(ctx context.Context) error {
+	n, servers, err := m.requireLeader(ctx)
+	if err != nil {
+		return err
+	}
+	waiting := slices.DeleteFunc(slices.Clone(servers), func(sv raft.Server) bool {
+		return sv.Suffrage == raft.Voter || m.isGone(string(sv.ID)) || m.s.deps.isNonVoter(string(sv.ID))
+	})
+	if voters, _ := m.successors(servers, ""); len(voters) > 0 || len(waiting) == 0 {
+		return nil
+	}
+	next, err := m.firstCaughtUp(ctx, n, waiting)
+	if err != nil {
+		return err
+	}
+	return m.PromoteServer(ctx, string(next.ID))
+}
+
 // successors returns the voters that may take over leadership: the server with the given ID, or all other voters if id is "".
 func (m Members) successors(servers []raft.Server, id string) ([]raft.Server, error) {
 	self := m.s.cfg.NodeID

@@ -102,3 +102,27 @@ func TestLeavingServerStaysOut(t *testing.T) {
 		})
 	}
 }
+
+// TestOnlyVoterLeaves retires a server just after another has joined, which takes over unless it must never vote.
+func TestOnlyVoterLeaves(t *testing.T) {
+	for flag, takesOver := range map[string]bool{"-read-replica=false": true, "-read-replica=true": false} {
+		lab.Bubble(t, func(t *testing.T) {
+			c := lab.NewCluster(t)
+			first := c.Add(lab.Spec{Key: "s1", Server: true, Expect: 1})
+			c.Must(c.Start(first))
+			time.Sleep(time.Minute) // autopilot promotes at once while it is new
+			second := c.Add(lab.Spec{Key: "s2", Server: true, Join: []string{"s1"}})
+			second.Args = append(second.Args, flag)
+			c.Must(c.Start(second))
+			c.Eventually(lab.Recovery, "a server without a vote", func() error {
+				got := c.PeersWith(first, "")
+				return lab.Unless(len(got) == 2 && !slices.Contains(got, "s2 voter"), "raft has the servers %q", got)
+			})
+			c.Must(first.Leave(t.Context()), c.Stop(first))
+			time.Sleep(lab.Recovery)
+			if got := second.Store.IsLeader(); got != takesOver {
+				t.Errorf("with %s, the remaining server leads: %t, want %t", flag, got, takesOver)
+			}
+		})
+	}
+}
