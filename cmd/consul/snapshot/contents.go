@@ -60,7 +60,7 @@ func (c *contents) add(rec snapfile.Record) {
 // sideEffects returns the effects of a full restore that the record counts do not show.
 func (r *restorer) sideEffects(archive, present contents) (all []string) {
 	if archive.datacenter != "" && present.datacenter != "" && !catalog.EqualFold(archive.datacenter, present.datacenter) {
-		all = append(all, fmt.Sprintf("the archive is of datacenter %s, but this is datacenter %s: check the file and -http-addr",
+		all = append(all, fmt.Sprintf("the archive is of datacenter %s, but this is datacenter %s: check the file, -datacenter and -http-addr",
 			archive.datacenter, present.datacenter))
 	}
 	for _, id := range onlyIn(present.drains, archive.drains) {

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -183,18 +184,20 @@ func applyPart(display *migrate.Display, plans []*clustercopy.Plan) (refused int
 
 // restoreCommand returns the command that undoes this restore from the backup file.
 func (r *restorer) restoreCommand(file string) string {
-	if r.only == "" {
-		return "consul snapshot restore " + shell.Args(file)
+	line := "consul snapshot restore"
+	if r.only != "" {
+		line += " -only=" + shell.Word(strings.ReplaceAll(r.only, " ", ""))
 	}
-	line := "consul snapshot restore -only=" + shell.Word(strings.ReplaceAll(r.only, " ", ""))
 	if r.prefix != "" {
 		line += " -prefix=" + shell.Word(r.prefix)
 	}
 	if r.prune && (strings.Contains(r.only, "tokens") || strings.Contains(r.only, "acls")) {
 		line += " -force"
 	}
-	if dc := r.Flags.Lookup("datacenter"); dc != nil && dc.Value.String() != "" {
-		line += " -datacenter=" + shell.Word(dc.Value.String())
-	}
+	r.Flags.Visit(func(f *flag.Flag) {
+		if f.Name == "datacenter" || f.Name == "http-addr" {
+			line += " -" + f.Name + "=" + shell.Word(f.Value.String())
+		}
+	})
 	return line + " " + shell.Args(file)
 }

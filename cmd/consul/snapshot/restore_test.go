@@ -77,3 +77,11 @@ func TestRestore(t *testing.T) {
 		})
 	}
 }
+
+func TestWayBackKeepsItsTarget(t *testing.T) {
+	r := restorer{Command: snapshotRestoreCommand(new(command.App))}
+	err := r.Flags.Parse([]string{"-datacenter=ams", "-http-addr=other:8500", "-token=secret"})
+	if got, want := r.restoreCommand("b.snap"), "consul snapshot restore -datacenter=ams -http-addr=other:8500 b.snap"; err != nil || got != want {
+		t.Errorf("restoreCommand = %q, %v; want %q", got, err, want)
+	}
+}
