@@ -151,6 +151,9 @@ type problem struct {
 
 // setProblem makes a page show an error.
 func (c *call) setProblem(pg *page, err error) {
+	if errors.Is(err, fault.Unknown) && c.r.Method == http.MethodGet { // a lost reply; loading a page changes nothing
+		err = context.DeadlineExceeded
+	}
 	pg.Problem, pg.status = problemOf(err)
 	p, cfg := pg.Problem, c.Settings()
 	if p.Outage && c.r.Method == http.MethodGet {

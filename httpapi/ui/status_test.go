@@ -248,3 +248,11 @@ func TestOverviewWithoutLogin(t *testing.T) {
 		t.Error(page)
 	}
 }
+
+func TestLostReplyIsAnOutage(t *testing.T) {
+	w := &world{edit: func(any) error { return fault.Newf(fault.Unknown, "the change may or may not have happened") }}
+	page := get(serve(t, w, false, Config{}), "/ui/dc1/servers").Body.String()
+	if !strings.Contains(page, "Not reachable") || strings.Contains(page, "may or may not") {
+		t.Errorf("the page should report an outage, and no change: %s", page)
+	}
+}
