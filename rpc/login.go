@@ -22,7 +22,7 @@ type ACLMethodSetRequest struct {
 	ACLWrite
 	Set             acl.AuthMethod
 	Update          bool
-	TokenNameFormat string // is not implemented
+	TokenNameFormat string // travels only so that the leader can refuse it for the type oidc
 }
 
 type ACLMethodReply struct {

@@ -80,7 +80,8 @@ func TestOIDC(t *testing.T) {
 		zone := fmt.Sprint("zone-", drains)
 		start(zone)
 		history := a.command("history")
-		if !slices.ContainsFunc(strings.Split(history, "\n"), func(l string) bool { return strings.Contains(l, zone) && strings.Contains(l, "admins@corp.example") }) {
+		isDrain := func(l string) bool { return strings.Contains(l, zone) && strings.Contains(l, "admins@corp.example") }
+		if !slices.ContainsFunc(strings.Split(history, "\n"), isDrain) {
 			t.Errorf("the history has no drain of %s by the person:\n%s", zone, history)
 		}
 	}
