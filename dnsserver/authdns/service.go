@@ -292,7 +292,7 @@ func (q *query) target(i *catalog.Instance, e endpoint) string {
 		return e.host
 	}
 	if !e.own {
-		if a, ok := parseIP(i.Node.Address); ok && a == e.addr && hostName(i.Node.Name) {
+		if a, ok := parseIP(i.Node.Address); ok && a == e.addr && catalog.Resolvable(i.Node.Name) {
 			if name := nodeName(i.Node.Name, q.z.datacenterOf(q.name), q.name.Domain); name != "" {
 				return name
 			}
@@ -300,9 +300,6 @@ func (q *query) target(i *catalog.Instance, e endpoint) string {
 	}
 	return addrName(e.addr, q.z.datacenterOf(q.name), q.name.Domain)
 }
-
-// hostName reports whether resolvers accept s as a host name in a record's target. Underscores are allowed.
-func hostName(s string) bool { return catalog.ValidDNSName(strings.ReplaceAll(s, "_", "x")) }
 
 func clamp16(n int) uint16 { return uint16(min(max(n, 0), 1<<16-1)) }
 

@@ -48,7 +48,7 @@ func (c *inquiry) offerServices(d *Verdict, e *dnsserver.Explanation) {
 // label.
 func nameable(what acl.Resource, names []string) []string {
 	return slices.DeleteFunc(names, func(n string) bool {
-		return !catalog.ValidDNSName(strings.ReplaceAll(n, "_", "x")) || (what == acl.Service && strings.Contains(n, "."))
+		return !catalog.Resolvable(n) || (what == acl.Service && strings.Contains(n, "."))
 	})
 }
 

@@ -44,7 +44,7 @@ func (n Narrowing) Excludes(i *catalog.Instance) bool {
 // NarrowingsOf returns those with which a DNS name can select an instance.
 func NarrowingsOf(i *catalog.Instance) (all []Narrowing) {
 	for _, tag := range slices.Concat([]string{""}, i.Service.Tags) {
-		if tag != "" && !catalog.ValidDNSName(tag) {
+		if tag != "" && !catalog.Resolvable(tag) {
 			continue
 		}
 		all = append(all, Narrowing{Tag: catalog.Fold(tag)}, Narrowing{Tag: catalog.Fold(tag), Port: i.Service.Port})

@@ -86,7 +86,7 @@ func CheckDNSName(name, domain string) error {
 				"the DNS name %q is reserved for servers, which get their certificates from the authority in ca_file: remove it", name)
 		}
 	}
-	if len(host) > 253 || !catalog.ValidDNSName(strings.ReplaceAll(strings.TrimPrefix(host, "*."), "_", "a")) {
+	if len(host) > 253 || !catalog.Resolvable(strings.TrimPrefix(host, "*.")) {
 		return fault.Newf(fault.Invalid, "%.260q is not a DNS name: use letters, digits, hyphens and dots", name)
 	}
 	return nil

@@ -70,7 +70,7 @@ const MaxDomain = 128
 
 // ValidDNSLabel reports whether s is a valid label of a host name (RFC 952, RFC 1123): 1 to 63
 // letters, digits and hyphens, without a hyphen at either end. The catalog accepts other names
-// too, but DNS cannot find them.
+// too, but some clients refuse to look them up.
 func ValidDNSLabel(s string) bool {
 	if len(s) == 0 || len(s) > 63 || s[0] == '-' || s[len(s)-1] == '-' {
 		return false
@@ -93,6 +93,9 @@ func ValidDNSName(s string) bool {
 	}
 	return true
 }
+
+// Resolvable reports whether the usual resolvers accept s in a name. Unlike a host name, it may have underscores.
+func Resolvable(s string) bool { return ValidDNSName(strings.ReplaceAll(s, "_", "x")) }
 
 // Printable reports whether name is free of control characters, which could be used to forge lines
 // in logs or terminals.

@@ -40,7 +40,7 @@ func (r *Resolver) collect(to nameSet, scope Scope) {
 		_, instances := r.state.CatalogService(nil, service, false)
 		for _, i := range instances {
 			for _, tag := range i.Service.Tags {
-				if catalog.ValidDNSName(tag) {
+				if catalog.Resolvable(tag) {
 					add(authdns.Name{Kind: authdns.Service, Label: service, Tag: catalog.Fold(tag)}, ".service.")
 				}
 			}

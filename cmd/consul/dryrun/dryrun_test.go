@@ -121,6 +121,12 @@ func TestDrains(t *testing.T) {
 	s.run(0, "drain list", "node N1")
 }
 
+func TestTagWithUnderscore(t *testing.T) {
+	s := startSite(t)
+	s.put("catalog/register", `{"Node":"n3","Address":"127.0.0.1","Service":{"Service":"db","Tags":["read_only"]}}`)
+	s.run(0, "drain -node=n3 -for=1h", "Warning: read_only.db.service.consul has only drained")
+}
+
 func TestTokensAndRestores(t *testing.T) {
 	s := startSite(t)
 	archive := filepath.Join(t.TempDir(), "a.snap")

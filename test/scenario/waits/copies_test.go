@@ -161,6 +161,7 @@ func TestAgentsFetchWhatAnyLeadsTo(t *testing.T) {
 func TestAgentsFetchWhatPortsAndRedirectedTagsLeadTo(t *testing.T) {
 	for name, fields := range map[string]string{
 		"app.service.m.port.any": `,"Ports":[{"Name":"m","Port":81,"Default":true}]`,
+		"r_w.app.service.any":    `,"Tags":["r_w"]`,
 		"main.old.service.any":   `,"Tags":["main"]`,
 	} {
 		t.Run(name, func(t *testing.T) {
