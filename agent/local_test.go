@@ -448,10 +448,10 @@ func TestNamesThatDNSCannotCarry(t *testing.T) {
 		l := open(t, newServers(), testConfig())
 		l.service(`{"Name":"my_service","Tags":["ok","a.b","b_c"]}`)
 		l.service(`{"Name":"fine","Tags":["ok"]}`)
-		if n := l.logs.FilterMessageSnippet("Service name will not be discoverable").Len(); n != 1 {
+		if n := l.logs.FilterMessageSnippet("Service name may not be discoverable").Len(); n != 1 {
 			t.Errorf("%d warnings about names", n)
 		}
-		if n := l.logs.FilterMessageSnippet("Service tag will not be discoverable").Len(); n != 1 {
+		if n := l.logs.FilterMessageSnippet("Service tag may not be discoverable").Len(); n != 1 {
 			t.Errorf("%d warnings about tags", n)
 		}
 		if l.Services()["my_service"] == nil {

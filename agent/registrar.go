@@ -171,11 +171,11 @@ func (r *registrar) dropCheck(id string) error {
 func (r *registrar) warnUndiscoverable(p *servicePlan) {
 	name, tags := definition.Undiscoverable(p.service.Name, p.service.Tags)
 	if name {
-		r.log.Warn("Service name will not be discoverable via DNS due to invalid characters. "+
+		r.log.Warn("Service name may not be discoverable via DNS due to invalid characters. "+
 			"Valid characters include all alpha-numerics and dashes", zap.String("service", p.service.Name))
 	}
 	for _, tag := range tags {
-		r.log.Warn("Service tag will not be discoverable via DNS due to invalid characters. "+
+		r.log.Warn("Service tag may not be discoverable via DNS due to invalid characters. "+
 			"Valid characters include all alpha-numerics and dashes", zap.String("service", p.service.Name), zap.String("tag", tag))
 	}
 }

@@ -201,7 +201,7 @@ func (r *resolver) nodeName() string {
 	if err := gossip.ValidName(name); err != nil {
 		r.errorf("node_name", "node_name: %v", err)
 	} else if !catalog.ValidDNSName(name) {
-		r.warnf("node_name", "node name %q cannot be resolved by DNS: use letters, digits and hyphens only", name)
+		r.warnf("node_name", "node name %q may not resolve in DNS: use letters, digits and hyphens only", name)
 	}
 	return name
 }

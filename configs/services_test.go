@@ -123,9 +123,9 @@ func TestDefinitionWarnings(t *testing.T) {
 	_, warnings := mustLoad(t, "-data-dir=x", "-node=bad_name", "-hcl", `service { name = "my_service" tags = ["a.b", "ok", "c_d"] check { ttl = "1s" } }`)
 	got := strings.Join(warnings, "\n")
 	for _, want := range []string{
-		`flag -node: node name "bad_name" cannot be resolved by DNS`,
-		`flags-0.hcl:1:9: service "my_service": this name cannot be resolved by DNS`,
-		`service "my_service": the tag "c_d" cannot be resolved by DNS`,
+		`flag -node: node name "bad_name" may not resolve in DNS`,
+		`flags-0.hcl:1:9: service "my_service": this name may not resolve in DNS`,
+		`service "my_service": the tag "c_d" may not resolve in DNS`,
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("warnings lack %q:\n%s", want, got)

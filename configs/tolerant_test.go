@@ -25,7 +25,7 @@ func TestTolerated(t *testing.T) {
 		is           func(*Settings) bool
 	}{
 		{`node_name = ""`, "1:1: node_name is empty; the host name is used: machine", func(s *Settings) bool { return s.Node.Name == "machine" }},
-		{`node_name = "my_node"`, `1:1: node name "my_node" cannot be resolved by DNS`, nil},
+		{`node_name = "my_node"`, `1:1: node name "my_node" may not resolve in DNS`, nil},
 		{`tls_min_version = "tls12"`, `1:1: tls_min_version: "tls12" is a deprecated name for TLSv1_2`, func(s *Settings) bool {
 			return s.TLS.HTTPS.MinVersion == "TLSv1_2" && s.TLS.InternalRPC.MinVersion == "TLSv1_2"
 		}},

@@ -108,11 +108,11 @@ func (e *examiner) service(s *Service) {
 	if s.Name != "" {
 		name, tags := Undiscoverable(s.Name, s.Tags)
 		if name {
-			e.warnf(s.Pos, "service %q: this name cannot be resolved by DNS: "+
+			e.warnf(s.Pos, "service %q: this name may not resolve in DNS: "+
 				"use letters, digits and hyphens only, or find it by HTTP", s.Name)
 		}
 		for _, tag := range tags {
-			e.warnf(s.Pos, "service %q: the tag %q cannot be resolved by DNS: use letters, digits and hyphens only", s.Name, tag)
+			e.warnf(s.Pos, "service %q: the tag %q may not resolve in DNS: use letters, digits and hyphens only", s.Name, tag)
 		}
 	}
 	own := s.OwnChecks()

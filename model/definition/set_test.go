@@ -53,7 +53,7 @@ check { name = "service:w:1" ttl = "1s" }
 check { name = "d" ttl = "1s" service_id = "none" }
 `)
 	found := set.Examine(Rules{})
-	const dns = "cannot be resolved by DNS: use letters, digits and hyphens only"
+	const dns = "may not resolve in DNS: use letters, digits and hyphens only"
 	same(t, "errors", found.Errors,
 		`x.hcl:2:9: service "": Missing service name`,
 		`x.hcl:2:9: service "": Invalid service port 70000: it must be between 0 and 65535`,
