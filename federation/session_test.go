@@ -38,7 +38,7 @@ func TestUnansweredSession(t *testing.T) {
 	})
 }
 
-const upgradeAdvice = "to 0.6.0 first"
+const upgradeAdvice = "through the intermediate releases"
 
 func TestUnsupportedServerIsLoggedOnce(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)

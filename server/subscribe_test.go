@@ -21,7 +21,7 @@ func TestSubscriptionByStreamIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := stream.Recv(); err == nil || !strings.Contains(err.Error(), "to 0.6.0 first") {
+		if _, err := stream.Recv(); err == nil || !strings.Contains(err.Error(), "through the intermediate releases") {
 			t.Errorf("Recv returned %v, want the advice to upgrade", err)
 		}
 		stream.Close()

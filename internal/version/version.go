@@ -27,7 +27,7 @@ var (
 func Build() string { return Version + ":" + shortRevision() }
 
 // UpgradeAdvice ends every message about an agent that runs an unsupported release.
-const UpgradeAdvice = "upgrade agents of 0.4.0 and older to 0.6.0 first; see docs/guides/upgrade.md"
+const UpgradeAdvice = "upgrade agents of 0.4.0 and older through the intermediate releases; see docs/guides/upgrade.md"
 
 // IsUnsupported reports whether a Version or Build string belongs to a release before the two previous ones.
 func IsUnsupported(version string) bool { return IsBeforeRelease4(version) || IsRelease4(version) }

@@ -167,7 +167,7 @@ var (
 	AgentUnsupported = Problem{
 		Code: "agent-unsupported", Topic: "agents", Severity: Advice,
 		Meaning: "Some agents run a release that is older than the two previous ones.",
-		Remedy:  do("upgrade them to 0.6.0 first; see docs/guides/upgrade.md"),
+		Remedy:  do("upgrade them through the intermediate releases; see docs/guides/upgrade.md"),
 	}
 	ServersOutdated = Problem{
 		Code: "servers-outdated", Topic: "servers", Severity: Unknown,

@@ -55,7 +55,7 @@ func TestServerRefusesOldAgent(t *testing.T) {
 			c := d.dial()
 			writeMessage(t, c, map[string]any{"Version": version})
 			answer := readUntil(t, c, "Version")
-			if got := bytes.Contains(answer, []byte("to 0.6.0 first")); got != want {
+			if got := bytes.Contains(answer, []byte("through the intermediate releases")); got != want {
 				t.Errorf("the answer to version %d is %q; advice to upgrade: got %t, want %t", version, answer, got, want)
 			}
 			c.Close()
@@ -110,7 +110,7 @@ func TestBuildTagEndsSession(t *testing.T) {
 		}
 		c := d.dial()
 		writeMessage(t, c, hello{Version: 2})
-		readUntil(t, c, "to 0.6.0 first")
+		readUntil(t, c, "through the intermediate releases")
 		c = d.dial()
 		writeMessage(t, c, hello{Version: 2, Shared: true})
 		readUntil(t, c, "Shared") // a server is accepted

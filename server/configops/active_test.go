@@ -105,7 +105,7 @@ func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 		has(4, httpForAll, webSplitter, webBalancer, `{"Kind":"traffic-policy","Name":"a","Sticky":true}`)
 		relay.on.Store(true)
 		has(4, `{"Kind":"service-defaults","Name":"a"}`, `{"Kind":"service-defaults","Name":"b"}`, `{"Kind":"traffic-policy","Name":"b","Sticky":true}`)
-		if got := s.Replicator.Replications()[0].Error; !strings.Contains(got, "to 0.6.0 first") {
+		if got := s.Replicator.Replications()[0].Error; !strings.Contains(got, "through the intermediate releases") {
 			t.Errorf("replication reports %q, want the advice to upgrade", got)
 		}
 		relay.on.Store(false)

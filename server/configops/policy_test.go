@@ -66,7 +66,7 @@ func TestPolicyReplication(t *testing.T) {
 			servertest.Do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
 		}
 		old := &rpc.ConfigListRequest{ReadOptions: rpc.ReadOptions{Target: rpc.Target{DataID: original.State().Cluster().ID}}, WithPolicies: true}
-		if _, err := rpc.Call(t.Context(), primary, rpc.ConfigList, old); !strings.Contains(fmt.Sprint(err), "to 0.6.0 first") {
+		if _, err := rpc.Call(t.Context(), primary, rpc.ConfigList, old); !strings.Contains(fmt.Sprint(err), "through the intermediate releases") {
 			t.Errorf("a secondary of release 0.3.0 gets %v, want the advice to upgrade", err)
 		}
 		s, st, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})

@@ -402,7 +402,7 @@ func TestPrimaryOfUnsupportedRelease(t *testing.T) {
 		f.want("an empty primary", true, true)
 		f.link.connect(f.first, true)
 		f.want("gone back to release 0.2.0", true, true)
-		const advice = "to 0.6.0 first"
+		const advice = "through the intermediate releases"
 		if _, err := f.accept(servertest.Master, "dc1"); err == nil || !strings.Contains(err.Error(), advice) {
 			t.Errorf("accept(dc1) = %v, want an error with %q", err, advice)
 		}
