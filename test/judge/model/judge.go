@@ -120,13 +120,13 @@ type judge struct {
 	agreed   map[peers]*Answer
 	reorders map[peers]*Answer          // the first answer after a new order of the datacenters
 	wanted   map[interest]time.Duration // time of the first query
-	steps    int                        // trials and scenarios so far
+	steps    int                        // calls of step so far
 }
 
-// collectEvery is the number of trials and scenarios between two calls of Record.Collect.
+// collectEvery is the number of steps between two calls of Record.Collect.
 const collectEvery = 30_000
 
-// step counts a trial or a scenario. A count decides when to collect, because the size of the heap differs between replays.
+// step counts a trial, a scenario or a weighed state. A count decides when to collect, because the size of the heap differs between replays.
 func (j *judge) step() {
 	j.steps++
 	if j.steps%collectEvery == 0 && j.Collect != nil {

@@ -280,6 +280,7 @@ func (t *trial) further(x *target, d *division, home knowledge) []knowledge {
 		}
 		kept, weakness := map[kind]int{}, map[kind]int{}
 		for i, k := range options {
+			t.step()
 			spills, n := d.weigh(serviceIn{x.Service, x.DC}, k)
 			of := kind{spills, d.stand(serviceIn{x.Service, x.DC}, k), k.unknown}
 			if former, ok := weakness[of]; !ok || n > former {

@@ -210,3 +210,24 @@ func TestSteered(t *testing.T) {
 		})
 	}
 }
+
+// TestCollectsAmidManyStates has few answers and scenarios, but each of them weighs all states of a datacenter that is cut off.
+func TestCollectsAmidManyStates(t *testing.T) {
+	const states, collections = 1000, 2
+	web := Name{Text: "web", Mode: Steered, Targets: []Target{{DC: dc1, Service: "web"}, {DC: dc2, Service: "web"}, {DC: dc3, Service: "web"}}}
+	s := newStory()
+	s.steers(0, dc1, "a-", &Policy{Failover: &[]string{"dc2", "dc3"}})
+	s.steers(0, dc3, "a+", nil)
+	s.cut(30, s2)
+	for i := range states {
+		s.steers(float64(31+i), dc2, []string{"a+", "a-"}[i%2], nil)
+	}
+	for range collections * collectEvery / states {
+		s.answers(60+states, web, "31")
+	}
+	collected := 0
+	s.Collect = func() { collected++ }
+	if found := Judge(&s.Record).Violations; len(found) > 0 || collected < collections {
+		t.Errorf("got the violations %v and %d collections, want none and at least %d", found, collected, collections)
+	}
+}
