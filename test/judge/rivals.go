@@ -72,7 +72,7 @@ func (w *world) recoverBesideMajority() {
 	kept := w.writeMark("first", majority[0])
 	time.Sleep(commitSaved)
 	var meet undo
-	if w.random.IntN(2) == 0 {
+	if w.random.IntN(2) == 0 && w.copies[m.DC] { // without copies, a restarted server needs the primary to check the writer's token
 		meet = w.cutOff("recovered server cut off", w.apart([]*machine{m}))
 	} else {
 		meet = w.killed("server", majority...)
