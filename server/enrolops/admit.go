@@ -119,7 +119,7 @@ func (s *Ops) revokePredecessor(ctx context.Context, id *identity.State, m *trus
 		return nil, err
 	}
 	s.Log.Warn("revoked a machine of the snapshot, because one that was enrolled later has its name", zap.String("node", m.Name))
-	return s.keeper.State(), nil
+	return s.keeper.State(), s.deleteRevokedTokens(ctx) // before the successor gets tokens for the same node
 }
 
 func (s *Ops) record(ctx context.Context, id *identity.State, m *trust.Machine) error {

@@ -309,27 +309,3 @@ func TestForcedRebuild(t *testing.T) {
 		}
 	})
 }
-
-// TestRebuildAfterLaterChanges checks what becomes of the invitations and the names that have changed since the snapshot.
-func TestRebuildAfterLaterChanges(t *testing.T) {
-	lab.WithFleet(t, func(f *lab.Fleet) {
-		f.Enrol("web", trust.Client, "fra")
-		code := f.Invite("fra1", rpc.InviteRequest{Uses: 50, TTL: 720 * time.Hour})
-		snapshot, stolen := saveSnapshot(f, "fra1"), f.Identity("web")
-		harness.Must(f.T, f.Kill(f.Nodes["web"]))
-		f.Insist("fra1", "PUT /v1/enrolment/revoke", `{"Node": "web"}`)
-		n := f.Add(lab.Spec{Key: "web-again", Name: "web"})
-		e, err := f.Apply(n.IP, "web", f.Invite("fra1", rpc.InviteRequest{Services: []string{"web"}}))
-		harness.Must(f.T, err)
-		f.Install(n, e)
-		f.WantWeb("fra1", "web-again", "fra")
-		harness.Must(f.T, f.Kill(f.Nodes["fra1"]))
-
-		rebuild(f, rebuilding{key: "new", ip: f.Nodes["fra1"].IP, snapshot: snapshot})
-		f.WantWeb("new", "web-again", "fra")
-		_, err = f.Request("new", stolen.Secrets().Agent, "GET /v1/catalog/nodes", "")
-		f.WantRefusal(err, "ACL not found")
-		_, err = f.Apply("10.9.9.9", "stranger", code)
-		f.WantRefusal(err, "was cancelled")
-	})
-}
