@@ -21,9 +21,12 @@ import (
 var unknownNames = []string{"%s.service.consul.", "%s.web.service.consul.", "_%s._tcp.service.consul.",
 	"%s.node.consul.", "%s.query.consul.", "%s.service.dc9.consul.", "%s.addr.consul.", "%s.consul."}
 
+// floodCounts counts the queries of a flood and their replies.
+type floodCounts struct{ sent, replies, refused atomic.Uint64 }
+
 // sendUnknownNames sends queries for random names that do not exist, rate of them a
 // second, until ctx ends.
-func sendUnknownNames(ctx context.Context, t *testing.T, to string, rate int, sent, refused *atomic.Uint64) {
+func sendUnknownNames(ctx context.Context, t *testing.T, to string, rate int, counts *floodCounts) {
 	d := net.Dialer{LocalAddr: &net.UDPAddr{IP: net.IPv4(127, 200, 0, 1)}}
 	c, err := d.DialContext(ctx, "udp", to)
 	if err != nil {
@@ -37,8 +40,9 @@ func sendUnknownNames(ctx context.Context, t *testing.T, to string, rate int, se
 			if err != nil {
 				return
 			}
+			counts.replies.Add(1)
 			if n > 3 && b[3]&0xF == dns.RcodeRefused {
-				refused.Add(1)
+				counts.refused.Add(1)
 			}
 		}
 	})
@@ -63,7 +67,7 @@ func sendUnknownNames(ctx context.Context, t *testing.T, to string, rate int, se
 				return
 			}
 			if _, err := c.Write(b); err == nil {
-				sent.Add(1)
+				counts.sent.Add(1)
 			}
 		}
 	}
@@ -93,12 +97,11 @@ func TestNameFlood(t *testing.T) {
 				r, _, err := (&dns.Client{Timeout: 2 * time.Second}).Exchange(m, at)
 				return err == nil && len(r.Answer) == 1
 			}
-			flood := func(length time.Duration) (sent, refused, answered, missed uint64) {
+			flood := func(length time.Duration, counts *floodCounts) (answered, missed uint64) {
 				ctx, stop := context.WithTimeout(t.Context(), length)
 				defer stop()
 				var wg sync.WaitGroup
-				var out, no atomic.Uint64
-				wg.Go(func() { sendUnknownNames(ctx, t, at, 50_000, &out, &no) })
+				wg.Go(func() { sendUnknownNames(ctx, t, at, 50_000, counts) })
 				for ctx.Err() == nil {
 					// A busy machine can lose a datagram, so this retries as a resolver
 					// does.
@@ -113,11 +116,18 @@ func TestNameFlood(t *testing.T) {
 					}
 				}
 				wg.Wait()
-				return out.Load(), no.Load(), answered, missed
+				return answered, missed
 			}
-			flood(length / 3) // fills queues and buffers, which do not grow with the length of a flood
+			// The first 30,000 names grow the stacks and buffers of the agent's bounded set of
+			// workers, by 40 MB. A busy machine needs longer for that, so this counts replies.
+			var first, counts floodCounts
+			harness.Await(t, "replies to the first 50,000 names", func() bool {
+				flood(length/3, &first)
+				return first.replies.Load() >= 50_000
+			})
 			before := lab.RSS(t, p.Cmd.Process.Pid)
-			sent, refused, answered, missed := flood(length)
+			answered, missed := flood(length, &counts)
+			sent, refused := counts.sent.Load(), counts.refused.Load()
 			after := lab.RSS(t, p.Cmd.Process.Pid)
 			t.Logf("%.0f names a second, %d of %d refused; %d known names answered; RSS %d MB, then %d MB",
 				float64(sent)/length.Seconds(), refused, sent, answered, before>>10, after>>10)
