@@ -20,7 +20,8 @@ const releasedTargets = `
 	test-kubernetes test-large test-long test-migrate test-packages test-upgrade torture torture-names uninstall
 	vulnerabilities
 	bench-enrol bench-table help-all interop-address interop-terraform release test-release test-restarts
-	cross interop-ansible machine mutate test-arm test-machines test-portable test-registrations`
+	cross interop-ansible machine mutate test-arm test-machines test-portable test-registrations
+	bench-proxies interop-oidc interop-proxies interop-site repository site stress test-old-disks test-plans test-repository`
 
 // runMake runs make in the repository, without the flags of the make that runs this test.
 func runMake(t *testing.T, args ...string) (string, error) {
