@@ -41,6 +41,20 @@ func TestRulesAreJudged(t *testing.T) {
 	}
 }
 
+// TestGroupsThatArePaths uses groups as Keycloak sends them.
+func TestGroupsThatArePaths(t *testing.T) {
+	for _, person := range []string{"", "alice"} {
+		p := &VerifiedIdentity{List: map[string][]string{"groups": {"/contractors"}}, Person: person}
+		for selector, want := range map[string]int{`"/contractors" not in list.groups`: 0, `"/contractors" in list.groups`: 1} {
+			rule := BindingRule{Selector: selector, BindType: BindRole, BindName: "r"}
+			var token Token
+			if err := rule.Bind(&token, p, "dc1"); err != nil || len(token.Roles) != want {
+				t.Errorf("%s grants %v to %+v (%v), want %d roles", selector, token.Roles, p, err, want)
+			}
+		}
+	}
+}
+
 // TestRulesOfServiceAccounts checks that a binding rule can use only the variables of
 // its auth method.
 func TestRulesOfServiceAccounts(t *testing.T) {

@@ -41,13 +41,13 @@ func newFilter[T any](expr string, redirect Redirect) (*Filter[T], error) {
 		return nil, fault.Newf(fault.Invalid,
 			"Failed to create boolean expression evaluator: expression is longer than %d bytes; shorten the filter", maxLength)
 	}
-	ast, err := grammar.Parse("", []byte(expr), grammar.MaxExpressions(maxSteps))
+	ast, err := parse(expr)
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "Failed to create boolean expression evaluator: %w", err)
 	}
 	compile := func(guard bool) (*bexpr.Evaluator, error) {
 		w := rewriter{guard: guard, redirect: redirect}
-		if err := w.expression(ast.(grammar.Expression), scope{root: reflect.TypeFor[T]()}); err != nil {
+		if err := w.expression(ast, scope{root: reflect.TypeFor[T]()}); err != nil {
 			return nil, err
 		}
 		return bexpr.CreateEvaluator(w.String(), bexpr.WithTagName("json"), bexpr.WithMaxExpressions(maxRewritten))

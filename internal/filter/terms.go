@@ -11,9 +11,8 @@ type Term struct {
 
 // Terms returns the terms of an expression that New has accepted.
 func Terms(expr string) []Term {
-	tree, _ := grammar.Parse("", []byte(expr), grammar.MaxExpressions(maxSteps)) // fails only for "", which has no terms
-	e, _ := tree.(grammar.Expression)
-	return termsOf(e)
+	tree, _ := parse(expr) // fails only for "", which has no terms
+	return termsOf(tree)
 }
 
 func termsOf(e grammar.Expression) []Term {
