@@ -19,6 +19,7 @@ import (
 )
 
 func main() {
+	logx.SurviveClosedOutput()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, os.Args[1:], os.Getenv, os.Stderr)
 	stop()

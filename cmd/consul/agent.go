@@ -61,6 +61,7 @@ func useAgentFlags(c *command.Command, in *configs.Input) {
 }
 
 func runAgent(a *command.App, args []string) int {
+	logx.SurviveClosedOutput()
 	code, err := agent(a, args)
 	if configs.ImageOf(os.Getenv).Inside() {
 		err = image.CurrentUser().Explain(err)

@@ -76,6 +76,14 @@ func startChildAs(t *testing.T, attr *syscall.SysProcAttr, args ...string) *chil
 
 func startChildWith(t *testing.T, attr *syscall.SysProcAttr, env []string, args ...string) *child {
 	t.Helper()
+	c := newChild(t, attr, env, args...)
+	c.start()
+	return c
+}
+
+// newChild returns a child that has not started yet.
+func newChild(t *testing.T, attr *syscall.SysProcAttr, env []string, args ...string) *child {
+	t.Helper()
 	c := &child{t: t, exited: make(chan struct{})}
 	socket := filepath.Join(t.TempDir(), "n")
 	var err error
@@ -88,6 +96,12 @@ func startChildWith(t *testing.T, attr *syscall.SysProcAttr, env []string, args 
 		"GOCOVERDIR=" + t.TempDir()} // or make cover would add a warning to its output
 	c.cmd.Env = append(c.cmd.Env, env...)
 	c.cmd.Stdout, c.cmd.Stderr, c.cmd.SysProcAttr = &c.stdout, &c.stderr, attr
+	return c
+}
+
+func (c *child) start() {
+	t := c.t
+	t.Helper()
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +113,6 @@ func startChildWith(t *testing.T, attr *syscall.SysProcAttr, env []string, args 
 		_ = c.cmd.Process.Kill()
 		<-c.exited
 	})
-	return c
 }
 
 // freePorts returns ports of 127.0.0.1 that are not in use.
@@ -120,12 +133,20 @@ func startDev(t *testing.T, config string, args ...string) (*child, string) {
 
 func startDevAs(t *testing.T, attr *syscall.SysProcAttr, config string, args ...string) (*child, string) {
 	t.Helper()
+	c, file := newDev(t, attr, config, args...)
+	c.start()
+	return c, file
+}
+
+// newDev returns a server in memory that has not started yet, and its configuration file.
+func newDev(t *testing.T, attr *syscall.SysProcAttr, config string, args ...string) (*child, string) {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "agent.hcl")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	p := freePorts(t, 5)
-	c := startChildAs(t, attr, append([]string{"agent", "-dev", "-node=n", "-bind=127.0.0.1", "-client=127.0.0.1", "-config-file=" + file,
+	c := newChild(t, attr, nil, append([]string{"agent", "-dev", "-node=n", "-bind=127.0.0.1", "-client=127.0.0.1", "-config-file=" + file,
 		"-http-port=" + p[0], "-dns-port=" + p[1], "-server-port=" + p[2], "-serf-lan-port=" + p[3], "-serf-wan-port=" + p[4], "-grpc-port=-1"}, args...)...)
 	c.addr = "127.0.0.1:" + p[0]
 	return c, file

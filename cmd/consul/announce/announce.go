@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/dnsserver/readiness"
+	"consul.internal/internal/logx"
 	"consul.internal/internal/platform"
 	"consul.internal/internal/sleep"
 )
@@ -28,6 +29,7 @@ SIGTERM withdraws the addresses. SIGUSR2 leaves them to the next process.`).With
 	c.Flags.BoolVar(&m.vrrp, "vrrp", false, "Leave the addresses to keepalived, which reads the priority file.")
 	c.Flags.StringVar(&m.file, "priority-file", PriorityFile, "File that gets 100 for ready, 50 for stale and 0 for down.")
 	c.Do = func(args []string) error {
+		logx.SurviveClosedOutput()
 		if err := platform.NeedsLinux("announcing a shared address"); err != nil {
 			return command.Failure("Error: %s", err)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/logx"
 )
 
 // targets are the values of -capture.
@@ -96,6 +97,7 @@ it before you share it.
 		if err := command.NoArguments(args); err != nil {
 			return err
 		}
+		logx.SurviveClosedOutput()
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		return b.record(ctx)

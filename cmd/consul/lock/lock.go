@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/logx"
 )
 
 const (
@@ -76,6 +77,7 @@ killed, so is the program.
 		if err != nil {
 			return err
 		}
+		logx.SurviveClosedOutput()
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 		defer stop()
 		return command.Exit(l.run(ctx, client, strings.Trim(args[0], "/"), args[1:]))

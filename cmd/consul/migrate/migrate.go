@@ -19,6 +19,7 @@ import (
 	"consul.internal/cmd/consul/migrate/clustercopy"
 	"consul.internal/internal/client/consulhttp"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/logx"
 	"consul.internal/internal/snapfile"
 )
 
@@ -85,6 +86,7 @@ not be copied, or changed during the copy.`).WithClient(false)
 			return err
 		}
 		m.to = m.cluster("destination", clientOf(cfg))
+		logx.SurviveClosedOutput()
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		same, err := m.start(ctx, args[0])

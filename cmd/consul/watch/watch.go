@@ -16,6 +16,7 @@ import (
 	"consul.internal/acl/watchrights"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/internal/client/watch"
+	"consul.internal/internal/logx"
 )
 
 func watchCommand(a *command.App) *command.Command {
@@ -62,6 +63,7 @@ CONSUL_INDEX. Without a program the command prints the current data and exits.
 		if len(args) == 0 {
 			return showOnce(ctx, c, client, q)
 		}
+		logx.SurviveClosedOutput()
 		return handle(ctx, c, client, q, watch.CommandLine(args, *shell))
 	}
 	return c

@@ -63,6 +63,7 @@ the sidecar of a service with connect.unit or connect.user.
 		if err != nil {
 			return err
 		}
+		logx.SurviveClosedOutput()
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		context.AfterFunc(ctx, stop) // a second signal ends the process at once

@@ -39,6 +39,7 @@ with its last connection. On SIGTERM open connections get five seconds.
 		`The socket at which a new process finds the running one. The default is that of -socket with ".handover" appended.`)
 	asJSON := c.Flags.Bool("log-json", false, "Writes the log as JSON. Its level is the agent's.")
 	c.Do = func(args []string) error {
+		logx.SurviveClosedOutput()
 		if err := command.NoArguments(args); err != nil {
 			return command.WithCode(command.MistakeCode(), err)
 		}
