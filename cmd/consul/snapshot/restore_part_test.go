@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -324,6 +326,27 @@ func TestRestoreKeepsIDs(t *testing.T) {
 	}
 }
 
+// serveReleasedProvider plays the OpenID provider that the archives name since 0.7.0. A restore by parts writes their auth method,
+// and the server then asks the provider for its keys.
+func serveReleasedProvider(t *testing.T) {
+	const addr = "127.0.9.5:8080" // see test/released/released.py
+	key := base64.RawURLEncoding.EncodeToString(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)).Public().(ed25519.PublicKey))
+	server := &httptest.Server{Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/keys" {
+			fmt.Fprintf(w, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"1","x":%q}]}`, key)
+			return
+		}
+		fmt.Fprintf(w, `{"issuer":"%s","authorization_endpoint":"%[1]s/auth","token_endpoint":"%[1]s/token","jwks_uri":"%[1]s/keys"}`,
+			"http://"+addr)
+	})}}
+	harness.Eventually(t, "the provider's port", func(context.Context) (err error) { // another copy of this test may hold it
+		server.Listener, err = net.Listen("tcp", addr)
+		return err
+	})
+	server.Start()
+	t.Cleanup(server.Close)
+}
+
 // TestRestorePartOfReleases restores the archives of earlier releases by parts, and compares that with their full restore.
 func TestRestorePartOfReleases(t *testing.T) {
 	archives, _ := filepath.Glob("../../../test/released/*/state.snap") // the pattern is valid
@@ -336,6 +359,7 @@ func TestRestorePartOfReleases(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			serveReleasedProvider(t)
 			s := startSite(t, "")
 			const restore = "snapshot restore -only=keys,acls,queries,config-entries -force "
 			s.run(1, restore+file, "another cluster", "Nothing was changed")
