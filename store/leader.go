@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -175,9 +176,13 @@ func (l *leadership) serve(ctx context.Context) {
 // establish waits until all committed entries are applied, and then makes a new leader's initial
 // writes. ok is false if leadership is lost first.
 func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
+	var failure atomic.Pointer[error] // of the last attempt
 	warn := time.AfterFunc(barrierWarning, func() {
-		l.s.logger.Warn("this server was elected but cannot act as leader yet: entries of former leaders are not applied; "+
-			"check its disk and its connections to the other servers", zap.Duration("for", barrierWarning))
+		cause := errors.New("entries of former leaders are not applied; check its disk and its connections to the other servers")
+		if last := failure.Load(); last != nil {
+			cause = *last
+		}
+		l.s.logger.Warn("this server was elected but cannot act as leader yet", zap.Duration("for", barrierWarning), zap.Error(cause))
 	})
 	defer warn.Stop()
 	n := l.s.node.Load()
@@ -201,6 +206,7 @@ func (l *leadership) establish(ctx context.Context) (term uint64, ok bool) {
 			l.mu.Unlock()
 			return term, true
 		}
+		failure.Store(&err)
 		l.s.logger.Debug("leadership is not established yet", zap.Error(err))
 		select {
 		case <-ctx.Done():
