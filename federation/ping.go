@@ -46,7 +46,7 @@ func (r *Router) pingServer(n rpc.PingNode) (push.Heard, bool) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), peerPingTimeout)
 	defer cancel()
-	out, err := rpc.Call(ctx, r.To(n.ID), rpc.PoolPing, &rpc.PingRequest{Nodes: []rpc.PingNode{n}})
+	out, err := rpc.Call(ctx, r.To(n.ID), rpc.PoolPing, &rpc.PingRequest{Nodes: []rpc.PingNode{n}, Direct: true})
 	if err != nil || len(out.Answers) == 0 {
 		return push.Heard{}, false
 	}

@@ -13,6 +13,9 @@ const MaxPings = 20_000
 type PingRequest struct {
 	Target
 	Nodes []PingNode
+	// Direct asks the receiver to answer only for itself. A server that has taken over the pinged server's address would otherwise
+	// pass the ping on to that address, and so to itself, without end.
+	Direct bool `cbor:",omitempty"`
 }
 
 type PingNode struct{ Name, ID string }

@@ -19,6 +19,9 @@ func (s *Server) poolPing(_ context.Context, in *rpc.PingRequest) (*rpc.PingRepl
 	}
 	out := new(rpc.PingReply)
 	for i, n := range in.Nodes {
+		if in.Direct && !s.Store.HasID(n.ID) {
+			continue
+		}
 		if heard, ok := s.deps.Ping(n.Name, n.ID); ok {
 			out.Answers = append(out.Answers, rpc.PingAnswer{Node: i, Age: time.Since(heard.At), Synced: heard.Synced})
 		}
