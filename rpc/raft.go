@@ -102,6 +102,8 @@ type RaftStatsReply struct {
 	LastIndex   uint64
 	ClusterID   string
 	HasID       bool `cbor:",omitempty"` // the server's node ID matches RaftStatsRequest.ID
+	// Survivors names the servers with data that this empty server has met, and without which it founds no empty cluster.
+	Survivors []string `cbor:",omitempty"`
 }
 
 // RaftDemoteRequest asks the leader to permit the repair of a damaged server.

@@ -26,6 +26,8 @@ type LeaderReply struct {
 	Remote []RemoteState `cbor:",omitempty"`
 	// Isolated is the name of the answering server if its disk is full or hangs. It then cannot know whether the others have a leader.
 	Isolated string `cbor:",omitempty"`
+	// Survivors names the stopped servers for whose data the empty servers wait. Like Isolated, it is set only with StatusRequest.Remote.
+	Survivors []string `cbor:",omitempty"`
 }
 
 // RemoteState says whether a server's view of a remote datacenter is current.

@@ -7,7 +7,7 @@ import (
 	"consul.internal/rpc"
 )
 
-func (s *Server) statusLeader(_ context.Context, in *rpc.StatusRequest) (*rpc.LeaderReply, error) {
+func (s *Server) statusLeader(ctx context.Context, in *rpc.StatusRequest) (*rpc.LeaderReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -19,6 +19,7 @@ func (s *Server) statusLeader(_ context.Context, in *rpc.StatusRequest) (*rpc.Le
 		if s.Store.RaftStatus().Hung {
 			out.Isolated = s.Config.Node
 		}
+		out.Survivors = s.Store.AwaitedSurvivors(ctx)
 		for _, name := range s.federated() {
 			m := s.deps.Mirror(name)
 			state := remoteStatus(name, m, nil, 0).State

@@ -99,14 +99,15 @@ func planBootstrap(self string, expect int, seen []Candidate) (p plan, why strin
 	seen = slices.Clone(seen)
 	slices.SortFunc(seen, func(a, b Candidate) int { return cmp.Compare(a.ID, b.ID) })
 	seen = slices.CompactFunc(seen, func(a, b Candidate) bool { return a.ID == b.ID })
+	if why := liveCluster(seen); why != "" {
+		return plan{}, why
+	}
 	var able []Candidate
 	there := false
 	for _, c := range seen {
 		switch {
 		case c.Status != "alive":
 			continue
-		case c.ClusterID != "":
-			return plan{}, fmt.Sprintf("server %s belongs to cluster %s, whose leader will add this server", c.Name, c.ClusterID)
 		case c.Expect != 0 && c.Expect != expect:
 			return plan{}, fmt.Sprintf("server %s has bootstrap_expect = %d, this server %d: make them equal", c.Name, c.Expect, expect)
 		}
@@ -131,6 +132,16 @@ func planBootstrap(self string, expect int, seen []Candidate) (p plan, why strin
 	}
 	slices.SortFunc(p.set, func(a, b rpc.Founder) int { return cmp.Compare(a.ID, b.ID) })
 	return p, ""
+}
+
+// liveCluster returns the reason for waiting if a live server belongs to a cluster, or else "".
+func liveCluster(seen []Candidate) string {
+	seen = slices.DeleteFunc(slices.Clone(seen), func(c Candidate) bool { return c.Status != "alive" || c.ClusterID == "" })
+	if len(seen) == 0 {
+		return ""
+	}
+	c := slices.MinFunc(seen, func(a, b Candidate) int { return cmp.Compare(a.ID, b.ID) }) // the same one each time, for the log
+	return fmt.Sprintf("server %s belongs to cluster %s, whose leader will add this server", c.Name, c.ClusterID)
 }
 
 func btoi(b bool) int {

@@ -95,6 +95,7 @@ type Store struct {
 	rounds       rounds
 	transfers    transfers
 	bootstrapper *Bootstrapper
+	survivors    survivors
 	autopilot    *Autopilot
 	comparer     *checkpoint.Comparer
 
@@ -180,6 +181,7 @@ func New(cfg Config, deps Deps) (*Store, error) {
 	s.lease = newLease(s)
 	s.rejoin.s, s.lineage.s, s.forks = s, s, newForks(s)
 	s.transfers.suspected = make(chan struct{}, 1)
+	s.survivors.s = s
 	s.bootstrapper, s.autopilot, s.comparer = newBootstrapper(s), newAutopilot(s), newComparer(s)
 	return s, nil
 }
@@ -340,6 +342,9 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 		}
 	}
 	s.runNode(n, known.resumeAt)
+	if n.LastIndex() == 0 { // also without bootstrap_expect, because the coordinator may choose this server as a founder
+		s.tasks.Go(func() { s.survivors.run(n) })
+	}
 	if s.cfg.Expect > 1 {
 		s.tasks.Go(func() { s.bootstrapper.run(f) })
 	}

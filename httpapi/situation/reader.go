@@ -70,6 +70,7 @@ type reportBuilder struct {
 	local     bool // the datacenter is the agent's own
 	loopback  bool
 	isolated  string         // the answering server, if its disk fails
+	survivors []string       // the stopped servers for which the empty servers wait
 	foreign   bool           // its servers answer, but tell this agent nothing about themselves
 	who       *acl.Principal // nil if the token could not be resolved
 	someStale atomic.Bool    // some agents or datacenters have no current names

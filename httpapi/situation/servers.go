@@ -34,6 +34,7 @@ func (r *reportBuilder) readLeader(ctx context.Context) {
 		return
 	}
 	r.report.Servers, r.report.Datacenters = Servers{Reached: true, Leader: out.Leader != ""}, len(out.Remote)
+	r.survivors = out.Survivors
 	if r.isolated = out.Isolated; r.isolated != "" {
 		c := lineage.Report{Node: r.isolated, DiskFails: true}.Conditions()[0]
 		if out.Leader == "" {
@@ -101,7 +102,20 @@ func (r *reportBuilder) readVoters(ctx context.Context) {
 	}
 }
 
+// awaitedSurvivors explains why empty servers form no cluster.
+func (r *reportBuilder) awaitedSurvivors() Finding {
+	return Finding{
+		problem: condition.SurvivorAwaited.With(phrase(r.survivors), "NAME").ForEach(r.survivors),
+		Title:   "The servers of " + r.Datacenter + " wait for their data",
+		Text: "there is no leader, so all writes fail; the running servers are empty, and form no new cluster " +
+			"because they have seen the data on " + phrase(r.survivors),
+	}
+}
+
 func (r *reportBuilder) withoutLeader() Finding {
+	if len(r.survivors) > 0 {
+		return r.awaitedSurvivors()
+	}
 	s := r.report.Servers
 	f := Finding{problem: condition.NoLeader.About(s.Dead...), Title: "Quorum is lost in " + r.Datacenter,
 		Text: "there is no leader, so all writes fail, and DNS gives the last known answers"}

@@ -2,8 +2,8 @@ package condition
 
 func serversGroup() Group {
 	return Group{"Servers and quorum", []Problem{
-		NoServer, ServerPortBlocked, NoLeader, NoElection, ServersWithoutData, ClusterNotFormed, BootstrapWaits, ServerDown,
-		EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories, HistoryStopped, HistoryOfOldRelease, HistoryDropped,
+		NoServer, ServerPortBlocked, NoLeader, NoElection, ServersWithoutData, ClusterNotFormed, BootstrapWaits, SurvivorAwaited,
+		RestoredBesideCluster, ServerDown, EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories, HistoryStopped, HistoryOfOldRelease, HistoryDropped,
 		KeptHistoryMissing, RecoveryWaits, RecoveryRefused,
 		ServersFarApart, RoundTripsUnknown,
 	}}
@@ -29,7 +29,7 @@ var (
 	NoLeader = Problem{
 		Code: "no-leader", Topic: "servers", Severity: Down,
 		Meaning: "Too few servers take part to elect a leader, so all writes fail.",
-		Follows: []Code{"server-disk-fails", "bootstrap-waits", "certificate-not-yet-valid", "address-lost"},
+		Follows: []Code{"server-disk-fails", "bootstrap-waits", "survivor-awaited", "certificate-not-yet-valid", "address-lost"},
 		Remedy:  do("start the missing servers: %s. Do not delete any data directory", cmd{"sudo", "systemctl", "start", "consul"}),
 		OnlyIf:  "most servers are lost for good",
 		Final:   do(`follow "Most servers are lost" in docs/guides/recovery.md`),
@@ -57,8 +57,8 @@ var (
 		Code: "cluster-not-formed", Topic: "servers", Severity: Down,
 		Meaning: "The servers have never formed a cluster.",
 		Follows: []Code{
-			"bootstrap-waits", "server-disk-fails", "disk-full", "clock-differs", "certificate-not-yet-valid", "address-lost",
-			"recovery-waits", "recovery-refused",
+			"bootstrap-waits", "survivor-awaited", "server-disk-fails", "disk-full", "clock-differs", "certificate-not-yet-valid",
+			"address-lost", "recovery-waits", "recovery-refused",
 		},
 		Remedy: do("start as many servers as bootstrap_expect says, and list them in retry_join on each; " +
 			`see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`),
@@ -73,6 +73,25 @@ var (
 			cmd{"sudo", "tee", "/etc/consul.d/expect.hcl"},
 			cmd{"sudo", "systemctl", "restart", "consul"},
 			cmd{"consul", "revoke", "{NAME}"}),
+	}
+	SurvivorAwaited = Problem{
+		Code: "survivor-awaited", Topic: "servers", Severity: Down,
+		Meaning: "The running servers have no data, and wait for a stopped server that has shown them its data.",
+		Follows: []Code{"bootstrap-waits"},
+		Remedy: do(`start {SERVERS}, and delete no data directory; ` +
+			`if too few servers have the data to elect a leader, follow "Most servers are lost" in docs/guides/recovery.md`),
+		OnlyIf: "those data are lost for good",
+		Final: do(`restore a backup, as "Into a new cluster" in docs/guides/backup.md says. `+
+			"To begin without data, restart every waiting server, or in a cluster without ACLs run: %s",
+			cmd{"consul", "force-leave", "{NAME}"}),
+	}
+	RestoredBesideCluster = Problem{
+		Code: "restored-beside-cluster", Topic: "servers", Severity: Degraded,
+		Meaning: "The data were restored from a cluster that still ran, so its client agents have stayed with it.",
+		Remedy:  do("if this is a test of a backup, keep this cluster apart, and stop it afterwards"),
+		OnlyIf:  "this cluster is to replace the other one",
+		Final: do(`run "%s" on the other cluster's servers, and then here: %s`,
+			cmd{"consul", "leave"}, cmd{"consul", "join", "{AGENT}"}),
 	}
 	ServerDown = Problem{
 		Code: "server-down", Topic: "servers", Severity: Degraded,
@@ -98,7 +117,7 @@ var (
 	ServerMissing = Problem{
 		Code: "server-missing", Topic: "servers", Severity: Degraded,
 		Meaning: "An enrolled server is not a member of the cluster.",
-		Follows: []Code{"server-disk-fails", "bootstrap-waits", "server-refuses-server", "two-histories", "recovery-refused"},
+		Follows: []Code{"server-disk-fails", "bootstrap-waits", "survivor-awaited", "server-refuses-server", "two-histories", "recovery-refused"},
 		Remedy:  do("start the agent there: %s", cmd{"sudo", "systemctl", "start", "consul"}),
 		OnlyIf:  "the server is gone for good",
 		Final:   do("run: %s", cmd{"consul", "revoke", "-datacenter={DATACENTER}", "{NAME}"}),

@@ -58,7 +58,9 @@ func (p *checker) situation(ctx context.Context) {
 	if r.Servers.Leader {
 		p.show(r.Servers.Conditions(p.enrolled, ""))
 	}
-	for _, shared := range []condition.Problem{condition.ServerDiskFails, condition.ServerMissing, condition.ServersWithoutData, condition.HubLost} {
+	for _, shared := range []condition.Problem{
+		condition.ServerDiskFails, condition.ServerMissing, condition.ServersWithoutData, condition.SurvivorAwaited, condition.HubLost,
+	} {
 		if i := slices.IndexFunc(r.Findings, func(f situation.Finding) bool { return f.Code == shared.Code }); i >= 0 && !p.found.Has(shared) {
 			p.found.Add(shared.Detailed(r.Findings[i].Next), "%s", r.Findings[i].Text)
 		}
