@@ -50,8 +50,15 @@ type DisconnectedRequest struct{ Target }
 type DisconnectedReply struct {
 	Agents []DisconnectedAgent // sorted by name; omits the nodes that the token may not read
 	DNSFaults
-	FullSteeredPorts []string `json:",omitempty"` // the agents whose steered port refuses lists
-	Incomplete       bool     `json:",omitempty"` // a server has not reported on its agents
+	FullSteeredPorts []string      `json:",omitempty"` // the agents whose steered port refuses lists
+	Incomplete       bool          `json:",omitempty"` // a server has not reported on its agents
+	OtherCluster     *OtherCluster `json:",omitempty" cbor:",omitempty"`
+}
+
+// OtherCluster is a cluster that still ran when its data were restored into this one, and that has kept its client agents.
+type OtherCluster struct {
+	Servers []string
+	Agent   string // the gossip address of one of its client agents
 }
 
 // DisconnectedAgent is a client agent that is alive in gossip, but cannot report its check results to any server.
@@ -60,6 +67,11 @@ type DisconnectedAgent struct{ Node, Address string }
 // Conditions reports the live agents that are connected to no server, or whose DNS or steered port fails.
 func (r DisconnectedReply) Conditions() (l condition.List) {
 	const maxNamed = 10
+	if o := r.OtherCluster; o != nil {
+		l.Add(condition.RestoredBesideCluster.With(o.Agent),
+			"the restored data come from a cluster that still answered at %s, so its agents have stayed there and count as failed here",
+			summary.Few(o.Servers).Phrase(maxNamed))
+	}
 	if len(r.RefusedTokens) > 0 {
 		l.Add(condition.DNSTokenRefused, "the DNS token of %s was deleted, has expired or is blocked, so lookups there return SERVFAIL",
 			summary.Few(r.RefusedTokens).Phrase(maxNamed))

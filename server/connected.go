@@ -42,6 +42,9 @@ func (s *Server) operatorDisconnected(ctx context.Context, in *rpc.DisconnectedR
 	out.DeadRecursors = slices.DeleteFunc(out.DeadRecursors, func(d rpc.DeadRecursor) bool { return !v.MayRead(acl.Agent, d.Node) })
 	out.Twins = slices.DeleteFunc(out.Twins, func(t rpc.Twins) bool { return !v.MayRead(acl.Node, t.Node) })
 	out.FullSteeredPorts = slices.DeleteFunc(s.deps.FullSteeredPorts(), func(node string) bool { return !v.MayRead(acl.Node, node) })
+	if o := s.deps.OtherCluster(); o != nil && !slices.ContainsFunc(o.Servers, func(node string) bool { return !v.MayRead(acl.Node, node) }) {
+		out.OtherCluster = o
+	}
 	for _, a := range s.deps.Disconnected() {
 		if v.MayRead(acl.Node, a.Node) {
 			out.Agents = append(out.Agents, a)

@@ -84,6 +84,8 @@ type Deps struct {
 	DeadRecursors func(context.Context) []string
 	// Disconnected returns the live client agents that have no push session with any server. Only the leader tracks them.
 	Disconnected func() []rpc.DisconnectedAgent
+	// OtherCluster returns the running cluster whose agents this restored one leaves alone, or nil. Only the leader knows it.
+	OtherCluster func() *rpc.OtherCluster
 	// RemoteServers returns the servers of the other datacenters.
 	RemoteServers func() []backend.RemoteServer
 	// TransfersDomain reports whether dns_config.transfer lets secondary name servers transfer the agent's domain.

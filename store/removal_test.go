@@ -177,3 +177,35 @@ func TestRemovalDuringConsistentRead(t *testing.T) {
 		}
 	})
 }
+
+func TestRemoveSilentSparesWhatAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const silence = 10 * time.Second
+		l := grown(t, "b", "c")
+		members := l.get("a").Members()
+		refuses := func(when, id string) {
+			t.Helper()
+			if err := members.RemoveSilent(t.Context(), id, silence); !errors.Is(err, fault.Conflict) {
+				t.Errorf("%s: RemoveSilent(%s) returns %v, want a conflict", when, id, err)
+			}
+		}
+		refuses("the leader", "a")
+		refuses("a server that answers", "b")
+		l.connect("c", false)
+		time.Sleep(silence / 2)
+		refuses("a short silence", "c")
+		refuses("b is part of a bare majority", "b") // RemoveServer would remove both b and c
+		if !members.Answers(t.Context(), "b") || !members.Answers(t.Context(), "c") {
+			t.Error("Answers is false for b, which answers heartbeats, or for c, which answers calls")
+		}
+		l.stop("c")
+		time.Sleep(silence)
+		if members.Answers(t.Context(), "c") {
+			t.Error("Answers is true for a stopped server")
+		}
+		if err := members.RemoveSilent(t.Context(), "c", silence); err != nil {
+			t.Errorf("RemoveSilent of a stopped server returns %v", err)
+		}
+		l.wantVoters("c was silent", "a", "b")
+	})
+}

@@ -25,6 +25,9 @@ const (
 	connectWait, connectPerMember = 15 * time.Second, 2 * movePerNode
 	// maxBlindRounds is how many consecutive rounds may lack a server's reply before the list of disconnected agents is cleared.
 	maxBlindRounds = 3
+	// An agent that has been disconnected for less than departureWindow may have restarted in another datacenter. Each round has up
+	// to departureChecks of them checked, because a check fetches a list of members and a firewall may cut off thousands.
+	departureWindow, departureChecks = time.Minute, 4
 )
 
 // Connections finds the client agents that are alive in the gossip pool but not connected to any server. Their instances stay in
@@ -36,7 +39,9 @@ type Connections struct {
 	Members func() []Member
 	// Servers returns the live servers, this one included, by node ID.
 	Servers func() map[string]rpc.Caller
-	Log     *zap.Logger
+	// CheckDeparture is Reconciler.CheckDeparture. An agent that has lost its data directory never calls on its former pool.
+	CheckDeparture func(name string)
+	Log            *zap.Logger
 
 	found atomic.Pointer[[]rpc.DisconnectedAgent]
 }
@@ -80,6 +85,18 @@ func (c *Connections) Run(ctx context.Context) {
 			}
 		}
 		c.publish(found)
+		c.checkDepartures(missing)
+	}
+}
+
+// checkDepartures has some of the recently disconnected agents checked. missing says since when each is disconnected.
+func (c *Connections) checkDepartures(missing map[string]time.Time) {
+	room := departureChecks
+	for name, since := range missing { // in random order
+		if room > 0 && time.Since(since) < departureWindow {
+			c.CheckDeparture(name)
+			room--
+		}
 	}
 }
 

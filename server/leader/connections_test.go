@@ -48,7 +48,7 @@ func runConnections(t *testing.T, members []leader.Member) (*leader.Connections,
 	w.checks["dead"] = &catalog.Check{CheckID: catalog.SerfHealth, Status: catalog.Critical}
 	core, logs := observer.New(zap.WarnLevel)
 	c := &leader.Connections{
-		Caller: w, Members: func() []leader.Member { return members }, Log: zap.New(core),
+		Caller: w, Members: func() []leader.Member { return members }, Log: zap.New(core), CheckDeparture: func(string) {},
 		Servers: func() map[string]rpc.Caller { return map[string]rpc.Caller{"l": new(listingServer), "f": follower} },
 	}
 	var wg sync.WaitGroup

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/logx"
+	"consul.internal/lan"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -48,6 +49,13 @@ type Cluster interface {
 	// RemoveForeign removes a server that belongs to another cluster, if it is present as a
 	// non-voter.
 	RemoveForeign(ctx context.Context, id string) error
+	// ServerIDs returns the IDs of all raft servers.
+	ServerIDs() []string
+	// Answers reports whether a raft server answers heartbeats, or calls at its address in raft.
+	Answers(ctx context.Context, id string) bool
+	// RemoveSilent removes a server that has answered no heartbeat for the given time. It returns fault.Conflict if the server has
+	// answered, or if the removal would leave no quorum.
+	RemoveSilent(ctx context.Context, id string, silence time.Duration) error
 }
 
 // Reconciler keeps the catalog and the raft configuration in sync with the gossip pool.
@@ -84,6 +92,10 @@ type Reconciler struct {
 	Returning func(name string) bool
 	// AskToSync asks a member's agent to compare its services and checks with the catalog. It must not block.
 	AskToSync func(name string)
+	// CheckDeparture has the pool find out whether a member has restarted in another datacenter. It must not block.
+	CheckDeparture func(name string)
+	// RestoredNodes decides on pings to absent nodes. Successive leaders may share it.
+	RestoredNodes *RestoredNodes
 	// GossipPort is this server's gossip port. It is logged for members whose port is unknown.
 	GossipPort int
 	// Cluster changes the raft configuration.
@@ -112,6 +124,7 @@ type Reconciler struct {
 	mayBeFormer map[string]bool
 
 	pings     pings
+	former    formerServers
 	began     time.Time       // when the first reconciliation ran
 	inherited map[string]bool // members that were failed, left or absent at the first reconciliation
 	unproven  []string        // live members not yet sent to spread; refilled by each reconciliation
@@ -123,6 +136,7 @@ type Reconciler struct {
 func (r *Reconciler) Run(ctx context.Context) {
 	full := time.NewTicker(interval)
 	defer full.Stop()
+	defer r.RestoredNodes.reset()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	r.pings.added, r.pings.news, r.spread = make(chan struct{}, 1), make(chan struct{}, 1), make(chan string, maxProbes)
@@ -182,7 +196,9 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 	note(err)
 	members = slices.Concat(members, absent, unjudged)
 	r.noteLost(members)
-	var probes []func() error
+	probes, err := r.checkFormerServers(ctx, members)
+	note(err)
+	var verdicts map[string]lan.Verdict // set before the probes run
 	keptProbes := 0
 	for _, m := range members {
 		if ctx.Err() != nil {
@@ -199,7 +215,7 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 		case m.Status == Failed, m.Status == Absent, m.Status == Left && w.kept:
 			// A kept member is cut off from gossip, so it cannot refute a force-leave.
 			r.pings.watch(m, true)
-			probes = append(probes, func() error { return r.failed(ctx, m) })
+			probes = append(probes, func() error { return r.failed(ctx, m, verdicts[m.Name]) })
 			continue
 		case m.Status == Left:
 			health, err := r.healthOfLeft(ctx, m)
@@ -233,6 +249,7 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 			probes = append(probes, func() error { return r.probeCritical(ctx, m) })
 		}
 	}
+	verdicts = r.lookAtAbsent(ctx, members, restored)
 	note(runProbes(probes))
 	r.mu.Lock()
 	probing := maps.Clone(r.probing)

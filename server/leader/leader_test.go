@@ -32,6 +32,9 @@ type fakeCluster struct {
 	trace  []string
 	broken error
 
+	inRaft    []string // the result of ServerIDs
+	answering bool     // the result of Answers
+
 	beforeWrite func() // runs before a registration or transaction is applied; optional
 }
 
@@ -61,6 +64,13 @@ func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error 
 		}
 	case *rpc.NodesRequest:
 		out.(*rpc.NodesReply).Nodes = slices.Collect(maps.Values(w.nodes))
+	case *rpc.ServiceRequest:
+		reply := out.(*rpc.InstancesReply)
+		for name, svc := range w.consul {
+			if n := w.nodes[name]; n != nil {
+				reply.Instances = append(reply.Instances, &catalog.Instance{Node: n, Service: svc})
+			}
+		}
 	case *rpc.StateRequest:
 		for _, c := range w.checks {
 			out.(*rpc.ChecksReply).Checks = append(out.(*rpc.ChecksReply).Checks, c)
@@ -82,6 +92,11 @@ func (w *fakeCluster) Call(_ context.Context, method string, in, out any) error 
 			w.trace = append(w.trace, in.Node.Name+" "+string(c.Status))
 		}
 	case *rpc.DeregisterRequest:
+		if in.ServiceID != "" {
+			delete(w.consul, in.Node)
+			w.trace = append(w.trace, in.Node+" without "+in.ServiceID)
+			return nil
+		}
 		delete(w.nodes, in.Node)
 		delete(w.checks, in.Node)
 		w.trace = append(w.trace, in.Node+" gone")
@@ -138,6 +153,18 @@ func (w *fakeCluster) RemoveServer(_ context.Context, id string) error {
 
 func (w *fakeCluster) RemoveForeign(_ context.Context, id string) error {
 	w.trace = append(w.trace, "raft foreign "+id)
+	return nil
+}
+
+func (w *fakeCluster) ServerIDs() []string { return w.inRaft }
+
+func (w *fakeCluster) Answers(context.Context, string) bool { return w.answering }
+
+func (w *fakeCluster) RemoveSilent(_ context.Context, id string, _ time.Duration) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.inRaft = slices.DeleteFunc(w.inRaft, func(other string) bool { return other == id })
+	w.trace = append(w.trace, "raft silent "+id)
 	return nil
 }
 

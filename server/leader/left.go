@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 
+	"consul.internal/lan"
 	"consul.internal/model/catalog"
 )
 
@@ -23,7 +24,7 @@ func (r *Reconciler) left(ctx context.Context, m Member, health *catalog.Check) 
 		return r.remove(ctx, m, "left")
 	}
 	r.recheckSoon(m.Name)
-	return r.failed(ctx, m)
+	return r.failed(ctx, m, lan.Ping)
 }
 
 // saysItStays asks a watched member over gossip, and waits for the servers' pings. A leaving agent answers neither. An ordinary

@@ -76,6 +76,11 @@ func isExtended(have, want *catalog.Service) bool {
 	return true
 }
 
+// isOwnService reports whether a service is one that OwnService has described, and not an operator's registration under that name.
+func isOwnService(s *catalog.Service) bool {
+	return s.ID == catalog.ServiceConsul && s.Meta["raft_version"] != ""
+}
+
 // OwnService returns the "consul" service registration that advertises a server.
 func OwnService(s *ServerInfo) *catalog.Service {
 	// All servers speak the same protocol versions.

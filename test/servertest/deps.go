@@ -33,6 +33,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		FullSteeredPorts: none[[]string],
 		RefusedAgents:    none[[]string], Twins: none[[]rpc.Twins], DeadRecursors: func(context.Context) []string { return nil },
 		Peers: none[[]rpc.Caller], Connected: none[[]string], Disconnected: none[[]rpc.DisconnectedAgent],
+		OtherCluster:  none[*rpc.OtherCluster],
 		BackupBefore:  func(context.Context, uint64) *backup.Archive { return nil },
 		RemoteServers: none[[]backend.RemoteServer], TransfersDomain: none[bool], DNSToken: none[string],
 		Followed: none[[]rpc.FollowedDatacenter], RoundTrips: none[map[string]time.Duration],

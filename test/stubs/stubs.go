@@ -44,24 +44,29 @@ func Router(d federation.Deps) federation.Deps {
 // Reconciler completes r for a leader whose probes and pings get no answer.
 func Reconciler(r *leader.Reconciler) *leader.Reconciler {
 	return harness.Fill(r, &leader.Reconciler{
-		Reachable:    func(context.Context, leader.Member) bool { return false },
-		Unresponsive: func(context.Context, string) bool { return false },
-		Unsynced:     func(context.Context, string) bool { return false },
-		Stays:        func(context.Context, string) bool { return false },
-		AskToSync:    func(string) {},
-		Silent:       func(time.Duration) []string { return nil },
-		Servers:      func() map[string]rpc.Caller { return nil },
-		Cluster:      noRaft{},
-		Restored:     func() uint64 { return 0 },
-		ClusterID:    func() string { return "" },
+		Reachable:      func(context.Context, leader.Member) bool { return false },
+		Unresponsive:   func(context.Context, string) bool { return false },
+		Unsynced:       func(context.Context, string) bool { return false },
+		Stays:          func(context.Context, string) bool { return false },
+		AskToSync:      func(string) {},
+		Silent:         func(time.Duration) []string { return nil },
+		Servers:        func() map[string]rpc.Caller { return nil },
+		Cluster:        noRaft{},
+		CheckDeparture: func(string) {},
+		RestoredNodes:  new(leader.RestoredNodes),
+		Restored:       func() uint64 { return 0 },
+		ClusterID:      func() string { return "" },
 	})
 }
 
 type noRaft struct{}
 
-func (noRaft) AddServer(context.Context, string, string, bool) error { return nil }
-func (noRaft) RemoveServer(context.Context, string) error            { return nil }
-func (noRaft) RemoveForeign(context.Context, string) error           { return nil }
+func (noRaft) AddServer(context.Context, string, string, bool) error     { return nil }
+func (noRaft) RemoveServer(context.Context, string) error                { return nil }
+func (noRaft) ServerIDs() []string                                       { return nil }
+func (noRaft) Answers(context.Context, string) bool                      { return false }
+func (noRaft) RemoveSilent(context.Context, string, time.Duration) error { return nil }
+func (noRaft) RemoveForeign(context.Context, string) error               { return nil }
 
 // Store completes d, which has a logger and a transport, for a single server.
 func Store(cfg store.Config, d store.Deps) store.Deps {

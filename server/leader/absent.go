@@ -1,0 +1,83 @@
+package leader
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"consul.internal/lan"
+	"consul.internal/model/catalog"
+	"consul.internal/rpc"
+)
+
+// Looker decides which absent nodes may be pinged; see lan.AbsentNodes.
+type Looker interface {
+	Look(context.Context, []lan.AbsentNode) map[string]lan.Verdict
+	Other() *lan.OtherCluster
+}
+
+// RestoredNodes keeps a cluster whose data come from another cluster from taking the agents of that cluster, while it still runs.
+// The zero value lets the leader ping every node.
+type RestoredNodes struct {
+	// NewLooker returns nil unless the data come from another cluster. It is called for each leader and each restore.
+	NewLooker func() Looker
+
+	looker   Looker
+	restored uint64 // the result of Reconciler.Restored for looker
+	found    atomic.Pointer[rpc.OtherCluster]
+}
+
+// OtherCluster returns the running cluster whose client agents the leader leaves alone, or nil.
+func (n *RestoredNodes) OtherCluster() *rpc.OtherCluster { return n.found.Load() }
+
+// reset forgets what an earlier leader or restore has found.
+func (n *RestoredNodes) reset() {
+	n.looker = nil
+	n.found.Store(nil)
+}
+
+// lookAtAbsent returns the verdicts on the absent members, by name. A member without one may be pinged.
+func (r *Reconciler) lookAtAbsent(ctx context.Context, members []Member, restored uint64) map[string]lan.Verdict {
+	n := r.RestoredNodes
+	absent := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Status != Absent })
+	if len(absent) == 0 || restored != n.restored {
+		n.reset()
+	}
+	if n.looker == nil && len(absent) > 0 && n.NewLooker != nil {
+		n.looker, n.restored = n.NewLooker(), restored
+	}
+	if n.looker == nil {
+		return nil
+	}
+	var nodes []lan.AbsentNode
+	for _, m := range absent {
+		// A critical node gets no ping. A failed lookup fails the node's probe too.
+		if _, check, _ := r.lookup(ctx, m.Name); check != nil && check.Status != catalog.Critical {
+			nodes = append(nodes, lan.AbsentNode{Name: m.Name, Address: m.Address})
+		}
+	}
+	known := n.looker.Other() != nil
+	verdicts := n.looker.Look(ctx, nodes)
+	if other := n.looker.Other(); other != nil {
+		if !known {
+			r.Log.Warn("the restored data belong to a cluster that still runs, so this cluster leaves its agents alone and marks "+
+				`their nodes critical; "consul status" says how to take them over`, zap.Strings("servers", other.Servers))
+		}
+		n.found.Store(describeOther(other, members))
+	}
+	return verdicts
+}
+
+// describeOther returns the report on another cluster. It returns nil if that cluster has no client agent, or if one has joined.
+func describeOther(other *lan.OtherCluster, members []Member) *rpc.OtherCluster {
+	alive := map[string]bool{}
+	for _, m := range members {
+		alive[m.ID] = alive[m.ID] || m.Status == Alive
+	}
+	if len(other.Clients) == 0 || slices.ContainsFunc(other.Clients, func(c lan.Member) bool { return alive[c.ID] }) {
+		return nil
+	}
+	return &rpc.OtherCluster{Servers: other.Servers, Agent: other.Clients[0].AddrPort().String()}
+}
