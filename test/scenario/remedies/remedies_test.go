@@ -24,6 +24,8 @@ var scenarios = []struct {
 	{"server is removed", serverIsRemoved, "server-missing", "two-servers"},
 	{"client loses server", clientLosesServer, "no-server", "server-port-blocked"},
 	{"empty servers wait", emptyServersWait, "bootstrap-waits", ""},
+	{"survivor is lost", survivorIsLost, "survivor-awaited", ""},
+	{"restored cluster takes over", restoredClusterTakesOver, "restored-beside-cluster", ""},
 	{"first server is put back", firstServerIsPutBack, "", "two-histories history-stopped history-dropped"},
 	{"recovery is abandoned", recoveryIsAbandoned, "recovery-waits recovery-refused", ""},
 	{"recovery boots first", recoveryBootsFirst, "two-histories", ""},

@@ -5,8 +5,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+	"time"
 
 	"consul.internal/cmd/consul/migrate/clustercopy"
+	"consul.internal/httpapi/situation"
 	"consul.internal/model/trust"
 	"consul.internal/test/harness"
 	"consul.internal/test/lab"
@@ -156,5 +158,41 @@ func firstServerIsPutBack(t *testing.T, r *record) {
 		file := regexp.MustCompile(`\S+\.snap`).FindString(o.status("fra1"))
 		o.Must(os.Rename(file, filepath.Join(o.T.TempDir(), "moved")))
 		o.seesEnd("fra1", "two-histories", "history-stopped", "history-dropped")
+	})
+}
+
+func survivorIsLost(t *testing.T, r *record) {
+	lab.WithSites(t, "1s1 1s2 1s3", nil, func(s *lab.Sites) {
+		o := &operator{s.Cluster, r, lab.RootToken}
+		o.erase("1s2", "1s3")
+		o.sees("1s1", "no-leader")
+		for _, key := range []string{"1s2", "1s3"} {
+			o.Nodes[key].Args = append(o.Nodes[key].Args, "-bootstrap-expect=2")
+		}
+		o.Up("1s2", "1s3")
+		o.sees("1s2", "servers-without-data", "1s2 and 1s3")
+		time.Sleep(time.Second)
+		o.Down("1s1")
+		a := o.sees("1s3", "survivor-awaited", "1s1")
+		a.first().says("start 1s1", "Most servers are lost")
+		wantNoText(o.T, o.status("1s3"), "bootstrap_expect")
+		o.run("1s3", a.onlyIf("those data are lost for good").command("consul force-leave"))
+		o.seesEnd("1s3", "survivor-awaited")
+	})
+}
+
+func restoredClusterTakesOver(t *testing.T, r *record) {
+	lab.WithSites(t, "1s1 1c1", nil, func(s *lab.Sites) {
+		o := &operator{s.Cluster, r, lab.RootToken}
+		s.Add(lab.Spec{Key: "next", Server: true, Expect: 1, Flags: []string{"-restore=" + s.Archive("1s1")}})
+		o.Up("next")
+		a := o.sees("next", "restored-beside-cluster", "1s1").onlyIf("this cluster is to replace the other one")
+		a.says(`"consul leave" on the other cluster's servers`)
+		o.Must(o.Leave(o.Nodes["1s1"]))
+		o.run("next", a.command("consul join"))
+		o.await("next", "the client agent", func(r *situation.Report) bool { return !has(r, "restored-beside-cluster") })
+		o.Nodes["next"].Send(o.token, `PUT /v1/catalog/deregister {"Node": "1s1"}`) // as the guide says for a node that no longer exists
+		o.seesEnd("next", "restored-beside-cluster")
+		o.seesEnd("1c1")
 	})
 }
