@@ -82,3 +82,61 @@ func TestImage(t *testing.T) {
 			"1 1 8300 server-1.node.dc1.consul.", "1 1 8300 server-2.node.dc1.consul.", "1 1 8300 server-3.node.dc1.consul.")
 	}
 }
+
+// TestComposeExchangesAddresses brings the servers of compose.yaml back with each other's addresses. Docker does that when it starts
+// them in another order. Podman never reuses an address so soon, so a second file assigns them.
+func TestComposeExchangesAddresses(t *testing.T) {
+	e := newEngine(t)
+	e.buildImage()
+	client := &harness.Agent{Addr: "127.0.0.1"}
+	for round := range 3 {
+		address := func(server int) string { return fmt.Sprint("10.89.77.", 101+(server+round)%3) }
+		file := "networks: {default: {ipam: {config: [{subnet: 10.89.77.0/24}]}}}\nservices:\n"
+		for server := 1; server <= 3; server++ {
+			file += fmt.Sprintf("  server-%d: {networks: {default: {ipv4_address: %s}}}\n", server, address(server))
+		}
+		program := compose(t, top+"/compose.yaml:"+lab.File(t, "addresses.yaml", file))
+		run := func(args ...string) {
+			_, err := program.Try(context.Background(), append([]string{"--project-name=exchange"}, args...)...)
+			lab.Must(t, err)
+		}
+		if round > 0 {
+			run("rm", "--stop", "--force", "server-1", "server-2", "server-3") // their volumes stay
+		}
+		run("up", "--detach", "--no-build", "--pull=never")
+		harness.Eventually(t, "a write", func(ctx context.Context) error {
+			_, err := client.Call(ctx, "PUT", fmt.Sprint("/v1/kv/round-", round), "written")
+			return err
+		})
+		if value, err := client.Call(t.Context(), "GET", "/v1/kv/round-0?raw&consistent", ""); value != "written" {
+			t.Fatalf("round %d: the first key is %q, %v; want it kept", round, value, err)
+		}
+		for server := 1; server <= 3; server++ {
+			awaitCurrentAddress(t, fmt.Sprintf("server-%d.node.consul", server), address(server))
+		}
+		awaitDig(t, "8600", "web.service.consul", "1 1 8081 client-1.node.dc1.consul.", "1 1 8082 client-2.node.dc1.consul.")
+		harness.Eventually(t, "three voters at their addresses", func(ctx context.Context) error {
+			body, err := client.Call(ctx, "GET", "/v1/operator/raft/configuration", "")
+			for server := 1; server <= 3; server++ {
+				want := fmt.Sprintf(`"Node":"server-%d","Address":"%s:8300"`, server, address(server))
+				if err == nil && (!strings.Contains(body, want) || strings.Count(body, `"Voter":true`) != 3) {
+					err = fmt.Errorf("raft has %s, want three voters, and %s", body, want)
+				}
+			}
+			return err
+		})
+	}
+}
+
+// awaitCurrentAddress waits until dig gets an address for a name, without the mark of a stale answer.
+func awaitCurrentAddress(t *testing.T, name, want string) {
+	t.Helper()
+	harness.Eventually(t, name, func(ctx context.Context) error {
+		out, err := lab.Program{Path: "dig"}.Try(ctx, "@127.0.0.1", "-p", "8600", "+time=1", "+tries=1", name, "A")
+		if err != nil || !slices.Contains(strings.Fields(out), want) || strings.Contains(out, "EDE:") {
+			return fmt.Errorf("dig answers %s, %v; want %s and no EDE", out, err, want)
+		}
+		return nil
+	})
+	t.Logf("dig %s A: %s", name, want)
+}
