@@ -50,7 +50,7 @@ func TestExchangedServersStartApart(t *testing.T) {
 		s.rotate(threeServers...)
 		for _, key := range threeServers {
 			s.Up(key)
-			s.pass(6 * time.Second)
+			s.Consistently(6*time.Second, key+" has started", s.countsVoters("fra1", 3))
 		}
 		s.wantWhole()
 	})

@@ -1,7 +1,10 @@
 package membership_test
 
 import (
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,20 +27,31 @@ func TestSpareStaysAlone(t *testing.T) {
 	for _, servers := range []int{1, 3} {
 		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) {
 			t.Parallel()
-			withSite(t, allKinds, servers, func(s *site) {
+			withSite(t, byHand, servers, func(s *site) {
 				s.addServer("spare", 1)
 				s.restoreAtStart("spare", s.backup())
 				s.Up("spare")
 				s.Consistently(90*time.Second, "the backup is tested", s.staysApart())
-				if s.setup == enrolled { // the spare lacks the gossip key, so it learns nothing
-					return
-				}
 				s.Now("the spare has the data", s.reads("spare", "old"), s.gives("spare"), s.reports("spare", "restored-beside-cluster", "fra1"))
 				s.restart("spare")
 				s.Consistently(30*time.Second, "the spare has restarted", s.staysApart())
 			})
 		})
 	}
+}
+
+// The spare has the server's files and identity, and so the gossip key.
+func TestEnrolledSpareStaysAlone(t *testing.T) {
+	t.Parallel()
+	withSite(t, []setup{enrolled}, 1, func(s *site) {
+		original, spare := s.Nodes["fra1"], s.Add(lab.Spec{Key: "spare", Name: "fra1", Server: true})
+		s.Must(lab.CopyDisk(original.IdentityDir(), spare.IdentityDir()))
+		spare.Args = append(slices.Clone(original.Args), fmt.Sprintf("-hcl=identity_dir = %q", spare.IdentityDir()))
+		s.restoreAtStart("spare", s.backup())
+		s.Up("spare")
+		s.Consistently(90*time.Second, "the backup is tested", s.staysApart())
+		s.Now("both have their data", s.writes("c1", "new"), s.reads("spare", "old"), s.reads("fra1", "new"))
+	})
 }
 
 func TestSpareRestoresByCommand(t *testing.T) {
@@ -187,7 +201,11 @@ func TestManyClientsFollowRestore(t *testing.T) {
 					return nil
 				})
 				s.T.Logf("all client agents have followed after %v", time.Since(began).Round(time.Second/10))
-				s.Settle()
+				s.Eventually(lab.Recovery, "all services are healthy", func() error {
+					body, err := s.request("new1", "GET /v1/health/service/web?passing")
+					got := strings.Count(body, `"CheckID":"serfHealth"`)
+					return errors.Join(err, lab.Unless(got == 99, "web has %d passing instances, want 99", got))
+				})
 			})
 		})
 	}
