@@ -18,6 +18,9 @@ import (
 	"consul.internal/store/state"
 )
 
+// The directories of the log and of the snapshots, in raft's directory.
+const logDir, snapshotDir = "wal", "snapshots"
+
 // disk opens, verifies and replays the files of a store.
 type disk struct {
 	recovered atomic.Bool // the server has started from peers.json; see Store.JumpDue
@@ -61,13 +64,13 @@ func (d *disk) open(ctx context.Context) (r replayResult, err error) {
 	}
 	d.mark = m
 	if d.log, err = disklog.OpenLog(disklog.Config{
-		Dir: filepath.Join(d.dir, "wal"), SegmentSize: d.segmentSize, Mark: m, Gate: d.gate,
+		Dir: filepath.Join(d.dir, logDir), SegmentSize: d.segmentSize, Mark: m, Gate: d.gate,
 		Logger: d.logger, Run: d.run, Faults: d.faults, Metrics: d.metrics, Truncated: d.truncated, Emptied: d.emptied,
 	}); err != nil {
 		d.log = nil
 		return r, errors.Join(err, m.Close())
 	}
-	if d.snaps, err = disklog.OpenSnapshots(filepath.Join(d.dir, "snapshots"), d.logger.Named("snapshot")); err != nil {
+	if d.snaps, err = disklog.OpenSnapshots(filepath.Join(d.dir, snapshotDir), d.logger.Named("snapshot")); err != nil {
 		return r, err
 	}
 	d.state.HoldFeed() // there are no readers yet, and one batch at the end is much faster

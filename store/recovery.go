@@ -18,7 +18,7 @@ import (
 	"consul.internal/store/disklog"
 )
 
-// Recovery writes peers.json for a stopped server. It does not open the log, so that running it as
+// Recovery writes peers.json for a stopped server. It only reads the log, so that running it as
 // root cannot leave behind files that the server is unable to read.
 type Recovery struct {
 	// Self is the node ID of the stopped server.
@@ -76,6 +76,11 @@ func (r *Recovery) readMembers() error {
 		})
 	}
 	return nil
+}
+
+// End returns the last entry that the server has stored, which shows an operator which survivor has the newest data.
+func (r *Recovery) End() (disklog.End, error) {
+	return disklog.ReadEnd(filepath.Join(r.dir, logDir), filepath.Join(r.dir, snapshotDir))
 }
 
 // Path returns the path of peers.json.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"consul.internal/cmd/consul/command"
 	"consul.internal/store"
@@ -18,7 +19,8 @@ func raftRecoverCommand(a *command.App) *command.Command {
 that only the lost servers had are lost. If a majority can be started, start it instead.
 
 Stop all remaining servers, run the command on each of them, and start them. It shows
-the current and new server lists and asks for confirmation.
+the current and new server lists and asks for confirmation. It also shows the server's
+last log entry. The highest term, and then the highest index, marks the newest data.
 
     $ consul operator raft recover -data-dir=/var/lib/consul
     $ consul operator raft recover -data-dir=/var/lib/consul -keep=server-1 -keep=server-2`)
@@ -44,6 +46,7 @@ the current and new server lists and asks for confirmation.
 		}
 		defer func() { _ = r.Close() }() // opened only for reading
 		printPeers(c, "Present servers:", r.Servers)
+		printEnd(c, r)
 		next, err := remainingPeers(r, keep)
 		if err != nil {
 			return fail(err)
@@ -86,7 +89,9 @@ func remainingPeers(r *store.Recovery, keep []string) ([]store.Peer, error) {
 		}
 		if matches == 0 {
 			return nil, fmt.Errorf("-keep=%s matches 0 of the present servers: check the name. "+
-				"If that server was removed earlier, its data are older, so leave it out", name)
+				"If it is right, that server was added later or removed earlier, so its data may be newer or older. "+
+				"Compare the last log entries with -dry-run on each server, and recover the one with the highest term, and then index; "+
+				`see "Most servers are lost" in docs/guides/recovery.md`, name)
 		}
 		if matches > 1 {
 			return nil, fmt.Errorf("-keep=%s matches %d of the present servers: give the ID of one", name, matches)
@@ -103,6 +108,21 @@ func remainingPeers(r *store.Recovery, keep []string) ([]store.Peer, error) {
 		}
 	}
 	return next, nil
+}
+
+// printEnd shows how far the server's data reach. A log that cannot be read does not prevent the recovery.
+func printEnd(c *command.Command, r *store.Recovery) {
+	end, err := r.End()
+	if err != nil {
+		c.Fail("Warning: could not read the last log entry of this server: %s", err)
+		return
+	}
+	written := "unknown"
+	if !end.Time.IsZero() {
+		written = end.Time.UTC().Format(time.DateTime + " MST")
+	}
+	c.Say("Last log entry of this server: term %d, index %d, time %s", end.Term, end.Index, written)
+	c.Say("")
 }
 
 func printPeers(c *command.Command, title string, peers []store.Peer) {

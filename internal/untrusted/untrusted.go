@@ -18,23 +18,38 @@ func ReadFile(path string, limit int64) ([]byte, error) { return read(path, limi
 // ReadTarget is ReadFile for a file that an operator may have replaced with a symbolic link.
 func ReadTarget(path string, limit int64) ([]byte, error) { return read(path, limit, 0) }
 
-func read(path string, limit int64, flags int) ([]byte, error) {
+// Open is ReadFile for a file that the caller reads in parts. It returns the file and its size.
+func Open(path string, limit int64) (*os.File, int64, error) {
+	return open(path, limit, syscall.O_NOFOLLOW)
+}
+
+func open(path string, limit int64, flags int) (*os.File, int64, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY|flags, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+	case !info.Mode().IsRegular():
+		err = fmt.Errorf("%s is not a regular file", path)
+	case info.Size() > limit:
+		err = fmt.Errorf("%s has %d bytes, and the limit is %d", path, info.Size(), limit)
+	default:
+		return f, info.Size(), nil
+	}
+	_ = f.Close() // opened only for reading
+	return nil, 0, err
+}
+
+func read(path string, limit int64, flags int) ([]byte, error) {
+	f, size, err := open(path, limit, flags)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	switch {
-	case err != nil:
-		return nil, err
-	case !info.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is not a regular file", path)
-	case info.Size() > limit:
-		return nil, fmt.Errorf("%s has %d bytes, and the limit is %d", path, info.Size(), limit)
-	}
 	// Files such as /proc/kmsg are regular, and yet block a reader. Their size is 0.
-	data := make([]byte, info.Size())
+	data := make([]byte, size)
 	n, err := f.ReadAt(data, 0)
 	if err != nil && err != io.EOF { // the file may have shrunk
 		return nil, err

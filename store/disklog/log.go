@@ -395,9 +395,17 @@ func (l *Log) read(index uint64, log *raft.Log) (committed uint64, err error) {
 	if log.Index != index {
 		return 0, l.DamageAt(index, fmt.Sprintf("entry %d is in its place", log.Index), nil)
 	}
+	if committed, err = cutTrailer(log); err != nil {
+		return 0, l.DamageAt(index, err.Error(), nil)
+	}
+	return committed, nil
+}
+
+// cutTrailer verifies and removes the trailer of an entry. It returns the commit index at the time the entry was stored.
+func cutTrailer(log *raft.Log) (committed uint64, _ error) {
 	n := len(log.Extensions) - trailerSize
 	if n < 0 || (log.Extensions[n] != trailerVersion && log.Extensions[n] != trailerUntimed) {
-		return 0, l.DamageAt(index, "its checksum is missing", nil)
+		return 0, errors.New("its checksum is missing")
 	}
 	trailer := log.Extensions[n:]
 	log.Extensions = log.Extensions[:n:n]
@@ -406,7 +414,7 @@ func (l *Log) read(index uint64, log *raft.Log) (committed uint64, err error) {
 	}
 	committed = binary.LittleEndian.Uint64(trailer[1:])
 	if checksum(log, committed, trailer[0]) != binary.LittleEndian.Uint32(trailer[9:]) {
-		return 0, l.DamageAt(index, "its checksum is wrong", nil)
+		return 0, errors.New("its checksum is wrong")
 	}
 	return committed, nil
 }

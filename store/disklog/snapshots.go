@@ -103,12 +103,15 @@ func (s *Snapshots) Newest() int64 {
 	return fi.Size()
 }
 
+// parseID returns the index, term and time of a snapshot. An invalid ID parses as zero, so it counts as the oldest. Open rejects it.
+func parseID(id string) (parts [3]uint64) {
+	_, _ = fmt.Sscanf(id, "%d-%d-%d", &parts[0], &parts[1], &parts[2])
+	return parts
+}
+
 // compareIDs orders snapshots by index, term and time.
 func compareIDs(a, b string) int {
-	var x, y [3]uint64
-	// An invalid ID parses as zero, so it counts as the oldest. Open rejects it.
-	_, _ = fmt.Sscanf(a, "%d-%d-%d", &x[0], &x[1], &x[2])
-	_, _ = fmt.Sscanf(b, "%d-%d-%d", &y[0], &y[1], &y[2])
+	x, y := parseID(a), parseID(b)
 	if c := slices.Compare(x[:], y[:]); c != 0 {
 		return c
 	}
