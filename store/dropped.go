@@ -29,6 +29,8 @@ import (
 const (
 	droppedFile  = "dropped"
 	droppedMagic = "consul-dropped 1"
+	// redundantFile lists the names of the saved histories that contain no write which the kept history lacks.
+	redundantFile, redundantMagic = "redundant", "consul-redundant 1"
 	// savedPrefix and savedSuffix enclose the time in the name of a saved history, in the data directory.
 	savedPrefix, savedSuffix = "dropped-history-", ".snap"
 	// saveRetry is the pause between attempts to save a history.
@@ -173,6 +175,7 @@ func (f *Forks) giveWay(n *node, m *meeting) (saved string, err error) {
 		if saved, err = f.rescue(old, d); err != nil {
 			return err
 		}
+		f.announceSaved(saved, f.losesNothing(m))
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		clear(f.rivals)
@@ -220,10 +223,45 @@ func (f *Forks) rescue(n *node, d *droppedRecord) (path string, _ error) {
 		}
 	}
 	f.setDropped(d)
-	s.logger.Warn("this server drops committed log entries, because the other servers hold the history that stays. "+
-		"It has saved its state; repeat the writes that only this side has acknowledged, and then move the file away",
-		zap.String("file", path))
 	return path, nil
+}
+
+// losesNothing reports whether this server gives up only an untried recovery, because the kept history has its whole log. Raft must
+// not be running.
+func (f *Forks) losesNothing(m *meeting) bool {
+	own, _ := f.s.lineage.both()
+	kept := m.verdict.Keeper
+	return m.self.Untried && own.Tip == m.self.Lineage.Tip && !kept.Collides && kept.Lineage.Contains(own)
+}
+
+// announceSaved logs that this server has saved its history at path, and records for the reports whether that file is redundant.
+func (f *Forks) announceSaved(path string, redundant bool) {
+	s := f.s
+	if !redundant {
+		s.logger.Warn("this server drops committed log entries, because the other servers hold the history that stays. "+
+			"It has saved its state; repeat the writes that only this side has acknowledged, and then move the file away",
+			zap.String("file", path))
+		return
+	}
+	s.logger.Info("this server gives up its recovery, because another server already has a leader and all of its data. "+
+		"No write is undone, so the saved state may be deleted", zap.String("file", path))
+	if s.disk == nil {
+		return
+	}
+	var names []string
+	for _, path := range append(f.redundantOf(f.savedHistories()), path) {
+		names = append(names, filepath.Base(path))
+	}
+	_ = disklog.WriteSealed(filepath.Join(s.disk.dir, redundantFile), redundantMagic, names) // without it, the report assumes lost writes
+}
+
+// redundantOf returns the paths among saved that redundantFile lists.
+func (f *Forks) redundantOf(saved []string) []string {
+	var names []string
+	if len(saved) == 0 || f.s.disk == nil || disklog.ReadSealed(filepath.Join(f.s.disk.dir, redundantFile), redundantMagic, &names) != nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(saved), func(path string) bool { return !slices.Contains(names, filepath.Base(path)) })
 }
 
 // saveHistory writes the state to a new snapshot in the data directory, and returns its path. Raft must not be running.

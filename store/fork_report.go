@@ -88,6 +88,7 @@ func (f *Forks) report() lineage.Report {
 	r := f.open
 	f.mu.Unlock()
 	r.Node, r.Saved = cmp.Or(f.nameOf(f.s.cfg.NodeID), f.s.cfg.NodeID), f.savedHistories()
+	r.Redundant = f.redundantOf(r.Saved)
 	r.RefusesWrites, r.DiskFails = f.stop.isStopped(), f.s.gate.IsShut()
 	r.WaitingPeers, r.RefusedPeers = f.s.raftFile(lineage.PeersFile), f.s.raftFile(lineage.RefusedPeersFile)
 	return r

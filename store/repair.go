@@ -171,7 +171,7 @@ func (f raftDeps) hideReset(s *Store) {
 
 // wipeExceptions are the files that wipe keeps. The list of members and the record of a dropped history prevent this server from
 // bootstrapping a cluster of its own if it stops before the repair is complete.
-var wipeExceptions = [...]string{"lock", membersFile, peersInfo, droppedFile}
+var wipeExceptions = [...]string{"lock", membersFile, peersInfo, droppedFile, redundantFile}
 
 // wipe deletes all data except wipeExceptions.
 func (d *disk) wipe() error {

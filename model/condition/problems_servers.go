@@ -4,7 +4,7 @@ func serversGroup() Group {
 	return Group{"Servers and quorum", []Problem{
 		NoServer, ServerPortBlocked, NoLeader, NoElection, ServersWithoutData, ClusterNotFormed, BootstrapWaits, SurvivorAwaited,
 		RestoredBesideCluster, ServerDown, EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories, HistoryStopped, HistoryOfOldRelease, HistoryDropped,
-		KeptHistoryMissing, RecoveryWaits, RecoveryRefused,
+		KeptHistoryMissing, RecoveryWaits, RecoveryRefused, RecoverySuperseded,
 		ServersFarApart, RoundTripsUnknown,
 	}}
 }
@@ -168,6 +168,11 @@ var (
 		Remedy:  do("if that machine is a copy of {SERVER}, stop its agent: %s", cmd{"sudo", "systemctl", "disable", "--now", "consul"}),
 		OnlyIf:  "no other machine runs, or will run, as that server",
 		Final:   do("let it rejoin: %s", cmd{"sudo", "rm", "{FILE}"}),
+	}
+	RecoverySuperseded = Problem{
+		Code: "recovery-superseded", Topic: "servers", Severity: Advice,
+		Meaning: "A server has given up its recovery for a history that has all of its writes, and has saved its state.",
+		Remedy:  do("the file is not needed, so delete it on {SERVER}: %s", cmd{"sudo", "rm", "{FILE}"}),
 	}
 	HistoryOfOldRelease = Problem{
 		Code: "history-of-old-release", Topic: "servers", Severity: Degraded,

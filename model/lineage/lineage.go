@@ -135,6 +135,12 @@ func (l Lineage) Excludes(entry Mark) bool {
 	return entry.Index < l.Start.Index && l.Start.Term > 0 && entry.Term > l.Start.Term
 }
 
+// Contains reports whether the marks prove that this log has every entry of the log o.
+func (l Lineage) Contains(o Lineage) bool {
+	differs, _ := firstDifference(l, o)
+	return differs == 0 && o.Tip.Index <= l.Tip.Index && l.LastMark(o.Tip.Index).Term > 0
+}
+
 // firstDifference returns the lowest index at which the two logs are known to differ, or 0. collides is set if both have an entry
 // of the same term there.
 func firstDifference(a, b Lineage) (index uint64, collides bool) {

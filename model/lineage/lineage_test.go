@@ -139,3 +139,21 @@ func TestMarksAreBounded(t *testing.T) {
 		t.Errorf("Fork = %d for an image from before the first kept mark, want 0", index)
 	}
 }
+
+func TestContains(t *testing.T) {
+	base := founded("abc").writes(3)
+	for name, tt := range map[string]struct {
+		kept, dropped history
+		want          bool
+	}{
+		"the same log":               {base, base, true},
+		"a longer log":               {base.recovered("ab").writes(2), base, true},
+		"a shorter log":              {base, base.writes(1), false},
+		"a longer log that differs":  {base.elected().writes(5), base.writes(1), false},
+		"marks that do not reach it": {base.elected().writes(5).forgetting(), base.writes(1), false},
+	} {
+		if got := tt.kept.Contains(tt.dropped.Lineage); got != tt.want {
+			t.Errorf("%s: Contains = %t, want %t", name, got, tt.want)
+		}
+	}
+}

@@ -21,6 +21,8 @@ type Report struct {
 	Node string
 	// Saved lists the paths of the snapshots in which this server has saved a history that it dropped.
 	Saved []string `json:",omitempty"`
+	// Redundant lists those of Saved that contain no write which the kept history lacks.
+	Redundant []string `json:",omitempty"`
 	// Rivals lists the servers that hold another history.
 	Rivals []string `json:",omitempty"`
 	// Missing lists the voters that could decide which history stays.
@@ -153,6 +155,12 @@ func (r Report) Conditions() (l condition.List) {
 			r.Node, name)
 	}
 	for _, path := range r.Saved {
+		if slices.Contains(r.Redundant, path) {
+			l.Add(condition.RecoverySuperseded.With(r.Node, path),
+				"server %s has given up its recovery, because another server already had a leader and all of its data. "+
+					"No write was undone. Its former state is saved there in %s", r.Node, path)
+			continue
+		}
 		l.Add(condition.HistoryDropped.With(r.Node, path),
 			"server %s has dropped its history of the data for that of the other servers, "+
 				"because a disk was put back or the cluster was recovered. Writes, deletions and restores that only it had are undone. "+

@@ -65,6 +65,41 @@ func TestCase05NewerSurvivorLeads(t *testing.T) {
 	})
 }
 
+// TestSurvivorsAreRecoveredInTurn recovers each survivor while the other one runs. The first one then leads with the vote of the second.
+func TestSurvivorsAreRecoveredInTurn(t *testing.T) {
+	withSite(t, "abcde", func(s *site) {
+		s.down("cde")
+		for _, server := range keys("ab") {
+			s.Must(s.Stop(s.Nodes[server]))
+			s.recoverOn(server, "ab")
+			s.up(server)
+			s.write(server, "recovered")
+			s.pass(10 * time.Second)
+		}
+		s.end("ab", "early recovered", "", "b")
+		s.down("b")
+		s.up("b")
+		s.Eventually(lab.Recovery, "the report", s.says("a", "recovery-superseded", "No write was undone"), s.omits("a", "history-dropped"))
+		s.Must(os.Remove(s.Nodes["b"].Store.Forks().Reports(s.T.Context())[0].Saved[0]))
+		s.Now("the file is deleted", s.omits("a", "recovery-superseded"))
+	})
+}
+
+// TestUntriedRecoveryHasOwnWrite gives up a recovery whose log has an entry that the other servers lack.
+func TestUntriedRecoveryHasOwnWrite(t *testing.T) {
+	withSite(t, "abcde", func(s *site) {
+		deposed, others := s.leader()
+		s.down(others)
+		_ = s.takesWrite(deposed, "unsure")()
+		s.down(deposed)
+		s.recoverOn(deposed, deposed+others[:1])
+		s.up(deposed)
+		s.pass(10 * time.Second)
+		s.up(others[1:])
+		s.Eventually(lab.Recovery, "the report", s.says(others[1:2], "history-dropped"), s.omits(others[1:2], "recovery-superseded"))
+	})
+}
+
 func TestCase11LostServerReturns(t *testing.T) {
 	withSite(t, "abc", func(s *site) {
 		s.recoverAlone("abc")

@@ -130,8 +130,14 @@ func (s *site) copyDisk(key, to string) {
 // recover does what "consul operator raft recover" does on each of some stopped servers, with all of them in the list.
 func (s *site) recover(servers string) {
 	s.T.Helper()
+	s.recoverOn(servers, servers)
+}
+
+// recoverOn is like recover with another list of servers to keep.
+func (s *site) recoverOn(servers, keep string) {
+	s.T.Helper()
 	var peers []store.Peer
-	for _, key := range keys(servers) {
+	for _, key := range keys(keep) {
 		peers = append(peers, store.Peer{ID: s.Nodes[key].ID, Address: s.Nodes[key].IP + ":8300"})
 	}
 	for _, key := range keys(servers) {
@@ -225,6 +231,17 @@ func (s *site) says(at string, texts ...string) lab.Look {
 			}
 		}
 		return err
+	}
+}
+
+// omits holds if "consul status" at a server lacks a text.
+func (s *site) omits(at, text string) lab.Look {
+	return func() error {
+		body, err := s.request(at, "GET /v1/agent/status")
+		if err != nil {
+			return err
+		}
+		return lab.Unless(!strings.Contains(body, text), "the status at %s has %q: %s", at, text, body)
 	}
 }
 
