@@ -146,6 +146,7 @@ func (f *Forks) GiveWay(ctx context.Context, dry bool) (*lineage.Handover, error
 	}
 	slices.Sort(out.Allies)
 	out.Dropped, out.Kept = f.sides(m)
+	out.Needed = f.names(m, m.verdict.NeededVoters(m.others))
 	var err error
 	if !dry {
 		out.Saved, err = f.giveWay(n, m)

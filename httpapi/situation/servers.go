@@ -119,7 +119,8 @@ func (r *reportBuilder) withoutLeader() Finding {
 	s := r.report.Servers
 	f := Finding{problem: condition.NoLeader.About(s.Dead...), Title: "Quorum is lost in " + r.Datacenter,
 		Text: "there is no leader, so all writes fail, and DNS gives the last known answers"}
-	if s.Checked {
+	_, withData := r.serversByData()
+	if s.Checked && (s.Voters > 0 || len(withData) == 0) { // a server that has given way knows no voters
 		f.problem = WithoutLeader(s.Voters, s.Dead)
 	}
 	if r.isolated != "" && f.problem.Code == condition.NoElection.Code {

@@ -109,6 +109,8 @@ type Handover struct {
 	Dropped, Kept *Side
 	// Allies lists the other servers that hold the dropped history.
 	Allies []string
+	// Needed lists the voters of the kept history that cannot vote, if that history has no quorum without them.
+	Needed []string `json:",omitempty"`
 	// Saved is the path of the snapshot with the dropped history. It is "" for a dry run.
 	Saved string `json:",omitempty"`
 }

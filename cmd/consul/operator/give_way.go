@@ -30,6 +30,7 @@ operator:write, or root on an enrolled server.
 			return err
 		}
 		c.Say("Drop: %s.\nKeep: %s.", plan.Dropped, plan.Kept)
+		sayNeeded(c, plan)
 		proceed, err := gate.Pass([]string{"server " + plan.Node + " saves its state to a file, and undoes all writes that only its history has"})
 		if !proceed {
 			sayAllies(c, plan)
@@ -66,5 +67,14 @@ func giveWay(client *api.Client, dry bool) (*lineage.Handover, error) {
 func sayAllies(c *command.Command, h *lineage.Handover) {
 	if len(h.Allies) > 0 {
 		c.Say("These servers hold the same history, and need the command too: %s.", strings.Join(h.Allies, ", "))
+	}
+}
+
+// sayNeeded says what must follow if the kept history cannot elect a leader.
+func sayNeeded(c *command.Command, h *lineage.Handover) {
+	if len(h.Needed) > 0 {
+		c.Say("The kept history has no quorum, so all writes fail afterwards until you start more of its voters: %s.\n"+
+			`If they are lost for good, follow "Most servers are lost" in docs/guides/recovery.md, which runs "consul operator raft recover" on %s.`,
+			strings.Join(h.Needed, ", "), strings.Join(h.Kept.Servers, ", "))
 	}
 }

@@ -123,6 +123,30 @@ func TestCase12LostServerHasNewerData(t *testing.T) {
 	})
 }
 
+// TestCase12KeptHistoryNeedsQuorum keeps the newer data of the one server that has returned.
+func TestCase12KeptHistoryNeedsQuorum(t *testing.T) {
+	forThreeAndFive(t, func(s *site, servers string) {
+		s.down("a")
+		s.write("b", "newer")
+		s.recoverAlone(servers[1:])
+		s.up("b")
+		s.Eventually(10*time.Second, "they meet", s.stopped("b"), s.says("a", "another history"))
+		want := map[string]string{"abc": "", "abcde": "cde"}[servers]
+		if got := strings.Join(s.giveWay("a").Needed, ""); got != want {
+			s.T.Errorf("give-way says that the kept history needs %q, want %q", got, want)
+		}
+		if want != "" {
+			s.pass(10 * time.Second)
+			s.Now("the advice", s.says("a", "no-leader", "Most servers are lost"), s.says("b", "no-leader"))
+			s.down("b")
+			s.recover("b")
+			s.up("b")
+		}
+		s.write("a", "late")
+		s.Eventually(lab.Recovery, "one history", s.store("ab", "early newer late", "recovered"))
+	})
+}
+
 func TestCase13LostServersReturnTogether(t *testing.T) {
 	forThreeAndFive(t, func(s *site, servers string) {
 		s.recoverAlone(servers)
