@@ -206,6 +206,8 @@ type RaftServer struct {
 	// Status is the server's gossip status: "alive", "failed" or "left". It is "" if the server is not in the gossip pool, or if an
 	// earlier release sent the reply.
 	Status string `cbor:",omitempty" json:"-"`
+	// CatalogName is the node name in the catalog of another server that is not in the gossip pool. Releases up to 0.7.0 omit it.
+	CatalogName string `cbor:",omitempty" json:"-"`
 }
 
 // RaftConfigurationReply lists the servers in the raft configuration.

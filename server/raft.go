@@ -78,7 +78,16 @@ func (s *Server) raftConfiguration(ctx context.Context, in *rpc.RaftConfiguratio
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
 		return nil, err
 	}
-	return s.Store.Members().Configuration(ctx)
+	out, err := s.Store.Members().Configuration(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, sv := range out.Servers {
+		if node, ok := s.Store.State().Node(sv.ID); ok && sv.Status == "" && node.Name != s.Config.Node {
+			sv.CatalogName = node.Name
+		}
+	}
+	return out, nil
 }
 
 func (s *Server) raftRemovePeer(ctx context.Context, in *rpc.RaftPeerRequest) (*rpc.Empty, error) {

@@ -75,6 +75,8 @@ type reportBuilder struct {
 	who       *acl.Principal // nil if the token could not be resolved
 	someStale atomic.Bool    // some agents or datacenters have no current names
 	mu        sync.Mutex     // guards report.Findings
+
+	raftServers []*rpc.RaftServer // nil if the token may not read them
 }
 
 // Routes returns the routes of the reports.

@@ -127,13 +127,24 @@ func (r *reportBuilder) withoutLeader() Finding {
 		f.Title, f.Text = "Server "+r.isolated+" knows no leader", "server "+r.isolated+" knows no leader, so the writes that reach it fail"
 	}
 	if len(s.Dead) > 0 {
-		f.Text += "; down: " + phrase(s.Dead)
+		f.Text += "; down: " + phrase(r.withNames(s.Dead))
 	}
 	if empty, intact := r.serversByData(); len(empty) > 0 && len(intact) > 0 {
 		f.problem = condition.ServersWithoutData.With(phrase(intact))
 		f.Text += "; running without data, and so without a vote: " + phrase(empty)
 	}
 	return f
+}
+
+// withNames adds the node name to each address among the dead voters, if the catalog has it.
+func (r *reportBuilder) withNames(dead []string) []string {
+	named := slices.Clone(dead)
+	for _, s := range r.raftServers {
+		if i := slices.Index(dead, s.Address); i >= 0 && s.CatalogName != "" {
+			named[i] = s.CatalogName + " at " + s.Address
+		}
+	}
+	return named
 }
 
 // WithoutLeader returns the problem of a datacenter that has no leader. "consul doctor" finds the dead voters by dialing them.
@@ -207,7 +218,7 @@ func (r *reportBuilder) countVoters(ctx context.Context) error {
 		unhealthy = append(unhealthy, r.isolated)
 	}
 	s.Voters, s.Dead = VotersOf(raft, unhealthy)
-	s.Checked = true
+	s.Checked, r.raftServers = true, raft.Servers
 	if len(raft.Foreign) > 0 && r.Name == "" {
 		r.add(Finding{problem: condition.TwoClusters, Title: "Two clusters share a gossip pool",
 			Text: "servers of another cluster are in the pool: " + phrase(raft.Foreign)})
@@ -286,7 +297,7 @@ func (r *reportBuilder) noteAbsent(clients []string) {
 // alive, or if it is listed in unhealthy.
 func VotersOf(raft *rpc.RaftConfigurationReply, unhealthy []string) (voters int, dead []string) {
 	// If no server has a gossip status, the reply came from an earlier release that does not report it.
-	told := slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Status != "" })
+	told := slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Status != "" || s.CatalogName != "" })
 	for _, s := range raft.Servers {
 		if !s.Voter {
 			continue

@@ -307,6 +307,21 @@ func TestCase16AbandonedRecoveryBootsFirst(t *testing.T) {
 	})
 }
 
+// TestAllServersHaveLeft starts all but the last server to leave, which is the only voter.
+func TestAllServersHaveLeft(t *testing.T) {
+	withSite(t, "abc", func(s *site) {
+		for _, server := range keys("abc") {
+			s.Must(s.Leave(s.Nodes[server]))
+			s.pass(10 * time.Second)
+		}
+		s.up("ab")
+		advice := []string{"no-leader", "down: c at " + s.Nodes["c"].IP + ":8300", "start the missing servers"}
+		s.Eventually(lab.Recovery, "the server to start", s.says("a", advice...), s.says("b", advice...))
+		s.up("c")
+		s.end("abc", "early", "", "")
+	})
+}
+
 func TestCase20RemovedServerIsRecovered(t *testing.T) {
 	withSite(t, "abcd", func(s *site) {
 		s.down("d")
