@@ -51,7 +51,7 @@ func (s agentAPI) members(w http.ResponseWriter, r *http.Request) (any, error) {
 
 // forceLeave serves /v1/agent/force-leave/. It forwards the request to a server, so that the
 // endpoint works on any agent.
-func (s agentAPI) forceLeave(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (s agentAPI) forceLeave(w http.ResponseWriter, r *http.Request) (any, error) {
 	node, err := edge.Item(r, "Missing node name")
 	if err != nil {
 		return nil, err
@@ -65,8 +65,10 @@ func (s agentAPI) forceLeave(_ http.ResponseWriter, r *http.Request) (any, error
 		return nil, err
 	}
 	in := &rpc.ForceLeaveRequest{Target: edge.Target(r), Node: node, Prune: prune, WAN: wan}
-	if _, err := rpc.Call(r.Context(), s.deps.Caller, rpc.PoolForceLeave, in); err != nil {
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.PoolForceLeave, in)
+	if err != nil {
 		return nil, edge.Remote(err)
 	}
+	out.Warnings.AddTo(w.Header())
 	return nil, nil
 }

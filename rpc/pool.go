@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"consul.internal/internal/warning"
 	"time"
 
 	"consul.internal/model/catalog"
@@ -17,7 +18,7 @@ var (
 	// ForgetDatacenter makes all agents forget a datacenter whose servers are gone.
 	ForgetDatacenter = Method[ForgetDatacenterRequest, Empty]{Name: "Pool.ForgetDatacenter", Idempotent: true}
 
-	PoolForceLeave = Method[ForceLeaveRequest, Empty]{Name: "Pool.ForceLeave", Idempotent: true}
+	PoolForceLeave = Method[ForceLeaveRequest, ForceLeaveReply]{Name: "Pool.ForceLeave", Idempotent: true}
 )
 
 // KeyringOp is an operation on the gossip keys.
@@ -77,6 +78,11 @@ type ForceLeaveRequest struct {
 	Node  string
 	Prune bool // delete the member from the pool's list
 	WAN   bool
+}
+
+// ForceLeaveReply has a warning if the request has changed nothing. Releases up to 0.7.0 send an empty reply.
+type ForceLeaveReply struct {
+	Warnings warning.List `cbor:",omitempty"`
 }
 
 // ForgetDatacenterRequest removes a datacenter that no longer exists. It is handled by a server

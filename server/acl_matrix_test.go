@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/rpc"
@@ -97,8 +98,9 @@ func newMatrix(t *testing.T) *matrix {
 // noPools accepts every operation on the gossip pools.
 type noPools struct{}
 
-func (noPools) Keyring(context.Context, *rpc.KeyringRequest) []rpc.KeyringPool { return nil }
-func (noPools) ForceLeave(context.Context, *rpc.ForceLeaveRequest) error       { return nil }
+func (noPools) Keyring(context.Context, *rpc.KeyringRequest) []rpc.KeyringPool          { return nil }
+func (noPools) ForceLeaveWarnings(context.Context, *rpc.ForceLeaveRequest) warning.List { return nil }
+func (noPools) ForceLeave(context.Context, *rpc.ForceLeaveRequest) error                { return nil }
 
 func (noPools) Coordinates() []rpc.CoordinateDatacenter { return nil }
 func (noPools) Fire(string, []byte) error               { return nil }

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/acl"
+	"consul.internal/internal/warning"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/roster"
 	"consul.internal/rpc"
@@ -20,6 +21,8 @@ type Pools interface {
 	// ForceLeave changes a failed member's status to left. It returns fault.NotFound for an
 	// unknown member.
 	ForceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) error
+	// ForceLeaveWarnings returns a warning if ForceLeave would change nothing.
+	ForceLeaveWarnings(ctx context.Context, in *rpc.ForceLeaveRequest) warning.List
 	// FlushDNS removes a name and its subdomains from the DNS cache of each member of the LAN pool.
 	FlushDNS(ctx context.Context, name string) (*rpc.FlushDNSReply, error)
 	// Coordinates returns the network coordinates of the servers, by datacenter.
@@ -63,7 +66,7 @@ func (s *Server) poolKeyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.
 	return &rpc.KeyringReply{Pools: s.deps.Pools.Keyring(ctx, in)}, nil
 }
 
-func (s *Server) poolForceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) (*rpc.Empty, error) {
+func (s *Server) poolForceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) (*rpc.ForceLeaveReply, error) {
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
 	}
@@ -73,7 +76,11 @@ func (s *Server) poolForceLeave(ctx context.Context, in *rpc.ForceLeaveRequest) 
 	if err := s.Store.Forks().Dismiss(ctx, in.Node); err != nil {
 		return nil, err
 	}
-	return new(rpc.Empty), s.deps.Pools.ForceLeave(ctx, in)
+	out := new(rpc.ForceLeaveReply)
+	if !s.Store.Forks().HasRival(in.Node) { // a rival is dismissed even if it runs
+		out.Warnings = s.deps.Pools.ForceLeaveWarnings(ctx, in)
+	}
+	return out, s.deps.Pools.ForceLeave(ctx, in)
 }
 
 func (s *Server) poolFlushDNS(ctx context.Context, in *rpc.FlushDNSRequest) (*rpc.FlushDNSReply, error) {

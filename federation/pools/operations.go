@@ -2,11 +2,9 @@ package pools
 
 import (
 	"context"
-	"slices"
 
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
-	"consul.internal/lan"
 	"consul.internal/model/roster"
 	"consul.internal/rpc"
 )
@@ -64,39 +62,6 @@ func (p *Pools) checkRemoval(ctx context.Context, in *rpc.KeyringRequest) []rpc.
 // keyringPool is the keyring interface shared by the LAN and WAN pools.
 type keyringPool interface {
 	Keyring(ctx context.Context, op gossip.KeyOp, key string, relay uint8) (gossip.KeyResult, error)
-}
-
-// ForceLeave marks a failed member as left. It returns fault.NotFound for an unknown member.
-func (p *Pools) ForceLeave(_ context.Context, in *rpc.ForceLeaveRequest) error {
-	pool, w := p.lan.Load(), p.wan.Load()
-	if pool == nil || (in.WAN && w == nil) {
-		return errNotOpen()
-	}
-	known := func(members []lan.Member, name string) bool {
-		return slices.ContainsFunc(members, func(m lan.Member) bool { return m.Name == name })
-	}
-	found := false
-	// Remove a server from both pools, unless the request is limited to the WAN pool.
-	if !in.WAN && known(pool.Members(), in.Node) {
-		found = true
-		if err := pool.ForceLeave(in.Node, in.Prune); err != nil {
-			return err
-		}
-	}
-	if w != nil {
-		for _, name := range []string{in.Node, in.Node + "." + p.self.Datacenter} {
-			// A name without the datacenter suffix refers to a server of this cluster, never of another cluster with the same
-			// datacenter name.
-			members := slices.DeleteFunc(w.Members(), func(m lan.Member) bool { return name != in.Node && w.IsDuplicate(m.Server) })
-			if known(members, name) {
-				return w.ForceLeave(name, in.Prune)
-			}
-		}
-	}
-	if !found {
-		return fault.Newf(fault.NotFound, "agent: No node found with name '%s'", in.Node)
-	}
-	return nil
 }
 
 // Fire implements server.Pools. It broadcasts a user event to the LAN pool.

@@ -40,7 +40,8 @@ func joinCommand(a *command.App) *command.Command {
 func forceLeaveCommand(a *command.App) *command.Command {
 	c := a.New("consul force-leave [options] name", "Removes a failed member from the cluster",
 		`Marks a failed member as left: other agents stop contacting it, and a server is
-removed from the raft cluster. A member that is alive joins again by itself.
+removed from the raft cluster. A member that is running stays. The command warns if
+it has changed nothing, and still exits with 0.
 
 If the agent is a server, NAME.DATACENTER selects a server of another datacenter.`).WithClient(false)
 	prune := c.Flags.Bool("prune", false, "Also remove the member from the list of members, even if it has already left.")

@@ -1,11 +1,13 @@
 package histories_test
 
 import (
+	"net/http"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"consul.internal/internal/warning"
 	"consul.internal/model/lineage"
 	"consul.internal/test/lab"
 )
@@ -210,7 +212,9 @@ func TestCase14BothSidesHaveWritten(t *testing.T) {
 	t.Run("force-leave", func(t *testing.T) {
 		withSite(t, "abc", func(s *site) {
 			s.splitByRecovery()
-			s.must("c", "PUT /v1/agent/force-leave/a")
+			if reply := s.Nodes["c"].Do("PUT /v1/agent/force-leave/a", nil); reply.Status != http.StatusOK || reply.Header.Get(warning.Header) != "" {
+				s.T.Errorf("force-leave of a rival: %+v, want status 200 without a warning", reply)
+			}
 			s.write("b", "late")
 			s.down("bc")
 			s.up("bc")
