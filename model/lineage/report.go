@@ -189,6 +189,9 @@ func (r Report) twoHistories() condition.Condition {
 	if r.Ours != nil && r.Theirs != nil {
 		text += fmt.Sprintf(". %s. %s", r.Ours, r.Theirs)
 		subjects, down = slices.Concat(subjects, r.Ours.Servers, r.Theirs.Servers), !r.Ours.TakesWrites && !r.Theirs.TakesWrites
+		if r.Ours.TakesWrites && r.Theirs.TakesWrites {
+			text, down = text+". Writes are being lost, because only one history can stay", true
+		}
 	} else if down {
 		text += "; it refuses writes meanwhile"
 	}

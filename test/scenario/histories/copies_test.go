@@ -189,6 +189,23 @@ func TestCase19DrillOnAllCopies(t *testing.T) {
 	})
 }
 
+// TestCopiesOfAllServersWrite lets a cluster meet its copy. Neither pauses, because any copy could otherwise stop the cluster.
+func TestCopiesOfAllServersWrite(t *testing.T) {
+	withSite(t, "abc", func(s *site) {
+		s.clone("abc")
+		mend := s.cut("ABC", "abc")
+		s.up("ABC")
+		s.join("B", "A")
+		s.join("C", "A")
+		s.write("A", "drill")
+		s.write("a", "live")
+		s.pass(10 * time.Second)
+		mend()
+		s.join("A", "b")
+		s.Eventually(lab.Recovery, "the report", s.says("a", `"State":"down"`, "two-histories", "Writes are being lost"))
+	})
+}
+
 func TestCase20OriginalIsOff(t *testing.T) {
 	t.Parallel()
 	for name, isolated := range map[string]bool{"found at once": false, "isolated at first": true} {
