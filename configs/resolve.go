@@ -139,8 +139,9 @@ func (r *resolver) server() Server {
 		r.warnf("", "bootstrap = true: do not enable unless necessary")
 	case expect == 1:
 		if len(f.RetryJoin) > 0 { // a single server needs no warning
-			r.warnf("", "bootstrap_expect = 1 is the same as bootstrap = true: this server starts a cluster of its own; "+
-				"if retry_join names other servers, set bootstrap_expect to the number of servers")
+			r.warnf("bootstrap_expect", "bootstrap_expect = 1 is the same as bootstrap = true: this server starts a cluster of its own; "+
+				"if retry_join names other servers, set bootstrap_expect to the number of servers. "+
+				"For a client agent, remove the lines server = true and bootstrap_expect = 1, which the packaged agent.hcl contains")
 		}
 		s.Bootstrap, s.BootstrapExpect = true, 0
 	case expect == 2:

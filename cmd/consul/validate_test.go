@@ -2,8 +2,11 @@ package main
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // TestValidateFindsWhatStopsTheAgent checks errors, and warnings where the machine decides.
@@ -36,6 +39,18 @@ func TestValidateFindsWhatStopsTheAgent(t *testing.T) {
 		}
 		if code, _, errs := execute(t, "validate", "x.hcl"); code != tt.code || strings.Count(errs, tt.want) != 1 {
 			t.Errorf("%s: exit %d, %q", tt.text, code, errs)
+		}
+	}
+}
+
+func TestClientFileBesidePackagedConfiguration(t *testing.T) {
+	dir := t.TempDir()
+	harness.Must(t, os.CopyFS(dir, os.DirFS("../../configs/samples/consul.d")))
+	harness.Write(t, filepath.Join(dir, "client.hcl"), `retry_join = ["127.0.0.2"]`)
+	code, _, errs := execute(t, "validate", dir)
+	for _, want := range []string{filepath.Join(dir, "agent.hcl") + ":", "remove the lines server = true and bootstrap_expect = 1"} {
+		if code != 0 || !strings.Contains(errs, want) {
+			t.Errorf("validate: exit %d, %q; want 0 and a warning with %q", code, errs, want)
 		}
 	}
 }

@@ -131,7 +131,9 @@ var (
 	TwoClusters = Problem{
 		Code: "two-clusters", Topic: "servers", Severity: Degraded,
 		Meaning: "Servers of several clusters share one gossip pool.",
-		Remedy:  do(`decide which cluster to keep, and save a snapshot of each; see "Two clusters in one pool" in docs/guides/clones.md`),
+		Remedy: do("save a snapshot of each cluster, and then keep one, or keep both and separate their pools. " +
+			"If a server was meant to be a client agent, remove server = true and bootstrap_expect = 1 from its /etc/consul.d/agent.hcl; " +
+			`see "Two clusters in one pool" in docs/guides/clones.md`),
 	}
 	TwoHistories = Problem{
 		Code: "two-histories", Topic: "servers", Severity: Degraded,
