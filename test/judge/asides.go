@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"consul.internal/agent/identity"
@@ -42,6 +43,17 @@ func (w *world) placeBeside(m, neighbour *machine) {
 // asideArguments returns the command line of an agent that has only the files of its enrolment.
 func (w *world) asideArguments(m *machine, e *identity.EnrolResult) []string {
 	return append(w.hostArguments(m), "-hcl", e.Config(w.identityDir(m)))
+}
+
+// argumentsLike returns the command line of an agent without enrolment, which uses the certificate of a machine of the layout.
+func (w *world) argumentsLike(m, like *machine) []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	args, paths := w.hostArguments(m), strings.NewReplacer(w.dataDir(m), w.dataDir(like))
+	for _, arg := range w.handWritten(m) {
+		args = append(args, paths.Replace(arg))
+	}
+	return args
 }
 
 // startAside starts an agent with m.args.

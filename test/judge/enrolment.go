@@ -79,6 +79,11 @@ func (x *extra) site() string {
 // would not do: under a sticky policy for all services, its answer has only one of the instances.
 func (x *extra) instanceName() string { return x.Name + "." + extraService + ".service." + x.site() }
 
+// extraDefinition returns the block that defines an instance of extraService.
+func extraDefinition(ip, tag string) string {
+	return fmt.Sprintf("services { name = %q, address = %q, tags = [%q] }", extraService, ip, tag)
+}
+
 // newExtra connects a machine that has only a key.
 func (w *world) newExtra(role trust.Role, neighbour *machine) *extra {
 	name := fmt.Sprintf("%s-x%d", neighbour.DC, len(w.enrolment.extras)+1)
@@ -170,8 +175,7 @@ func (w *world) tryEnrolment(ctx context.Context, x *extra, limit time.Duration)
 	if err != nil {
 		return err
 	}
-	service := fmt.Sprintf("services { name = %q, address = %q, tags = [%q] }", extraService, x.ip, x.Name)
-	x.enrolled, x.args = e, append(w.asideArguments(x.machine, e), "-hcl", service)
+	x.enrolled, x.args = e, append(w.asideArguments(x.machine, e), "-hcl", extraDefinition(x.ip, x.Name))
 	if err := errors.Join(identity.Save(w.identityDir(x.machine), e.Identity), w.startAside(x.machine)); err != nil {
 		w.fail(Failure{Enrolment, err.Error()})
 	}

@@ -128,6 +128,11 @@ func (w *world) admit(m *machine, repeat func(try func() error)) {
 
 func (w *world) admitAs(m *machine, host model.Datacenter, invitation object, repeat func(try func() error)) {
 	invitation["Services"] = allowedServices()
+	w.install(m, w.inviteAndEnrol(m, host, invitation, repeat))
+}
+
+// inviteAndEnrol creates an invitation in a datacenter, and returns the result of "consul enroll" on a machine.
+func (w *world) inviteAndEnrol(m *machine, host model.Datacenter, invitation object, repeat func(func() error)) *identity.EnrolResult {
 	a, at := identity.Application{Name: m.node, Key: w.newKey()}, w.servers(host)[0]
 	repeat(func() (err error) {
 		a.Code, err = w.invite(at, invitation)
@@ -140,7 +145,7 @@ func (w *world) admitAs(m *machine, host model.Datacenter, invitation object, re
 			return err
 		})
 	})
-	w.install(m, e)
+	return e
 }
 
 // grantLocalRights gives a branch local tokens for the operator's commands, because no global token may be typed there.

@@ -28,6 +28,7 @@ func several(l *Layout) bool      { return len(l.Servers) > 1 }
 func three(l *Layout) bool        { return len(l.Servers) > 2 }
 func twoTrusted(l *Layout) bool   { return len(l.trusted()) > 1 }
 func threeTrusted(l *Layout) bool { return len(l.trusted()) > 2 }
+func twoUnlinked(l *Layout) bool  { return len(l.unlinked()) > 1 }
 func hasLarge(l *Layout) bool     { return len(l.large()) > 0 }
 func linked(l *Layout) bool       { return len(l.Linked) > 0 }
 func encrypted(l *Layout) bool    { return l.Encrypted }
@@ -146,6 +147,10 @@ func lifeKinds() []kind {
 		{recoveryDrill, episode, 1, largeUnasked, whole((*world).drill)},
 		{"fast clock corrected", episode, 1, hasLarge, whole((*world).correctClock)},
 		{"upgraded server leads", episode, 3, largeUpgraded, whole((*world).leadAfterUpgrade)},
+		{addressesExchanged, episode, 2, hasLarge, whole(exchangeAddresses)},
+		{replacementsWait, episode, 2, largeUnasked, whole(replaceBeforeRecovery)},
+		{clientChangesSite, episode, 2, twoUnlinked, whole(moveClient)},
+		{serverBecomesClient, episode, 2, hasLarge, whole(demoteServer)},
 	}
 }
 
@@ -182,6 +187,10 @@ const (
 	rootMissed           = "site misses a root and meets a rebuild"
 	minorityPutBack      = "minority put back"
 	leavesDuringRestarts = "agents leave while servers restart"
+	addressesExchanged   = "addresses exchanged"
+	replacementsWait     = "replacements wait for a survivor"
+	clientChangesSite    = "client restarts in another datacenter"
+	serverBecomesClient  = "server restarts as a client"
 )
 
 // rareKinds names the steps that lead straight to a rare event, such as a rebuild, a promotion, a new root or a rename.
@@ -192,6 +201,7 @@ func rareKinds() []string {
 		"promote", "handover", "dead primary replaced", "cut-off primary replaced", "rival promotions",
 		rootReplaced, rootMissed, "agent renamed", minorityPutBack, leavesDuringRestarts,
 		majorityLost, recoveryAbandoned, recoveryDrill,
+		addressesExchanged, replacementsWait, clientChangesSite, serverBecomesClient,
 	}
 }
 

@@ -77,6 +77,16 @@ func (l *Layout) large() (found []model.Datacenter) {
 	return found
 }
 
+// unlinked returns the datacenters that no firewall separates from each other.
+func (l *Layout) unlinked() (found []model.Datacenter) {
+	for dc := range l.datacenters() {
+		if !slices.Contains(l.Linked, dc) {
+			found = append(found, dc)
+		}
+	}
+	return found
+}
+
 // Draw returns the plan of a seed. Each seed leaves out half of the kinds of steps, so that rare ones meet.
 func Draw(seed uint64, rounds int) Plan {
 	r := rand.New(rand.NewPCG(seed, 1))

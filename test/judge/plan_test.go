@@ -13,7 +13,7 @@ import (
 
 func TestPlansAreData(t *testing.T) {
 	drawn := map[string]bool{}
-	for seed := range uint64(200) {
+	for seed := range uint64(300) {
 		p, file := Draw(seed, 10), filepath.Join(t.TempDir(), "plan.json")
 		if err := os.WriteFile(file, []byte(p.String()), 0o600); err != nil {
 			t.Fatal(err)

@@ -19,6 +19,7 @@ type Promise string
 
 const (
 	G5          Promise = "G5"          // an acknowledged write survives, and a compare-and-set has one winner
+	G6          Promise = "G6"          // there is one cluster, whatever happens to addresses and roles
 	G11         Promise = "G11"         // the cluster recovers by itself
 	G12         Promise = "G12"         // replication never destroys the last copy
 	G13         Promise = "G13"         // other name servers disturb only their own names

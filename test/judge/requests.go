@@ -92,6 +92,18 @@ func (w *world) by(p Promise, deadline time.Duration, try func() error) {
 	}
 }
 
+// during repeats check for some time, and at least once. A promise is broken as soon as it fails.
+func (w *world) during(p Promise, d time.Duration, check func() error) {
+	for end := w.now() + d; ; time.Sleep(min(500*time.Millisecond, end-w.now())) {
+		if err := check(); err != nil {
+			w.abort(p, "%v", err)
+		}
+		if w.now() >= end {
+			return
+		}
+	}
+}
+
 // must repeats a request until it succeeds.
 func (w *world) must(m *machine, method, path string, body any) (reply []byte) {
 	w.await(func() (err error) {
