@@ -82,7 +82,7 @@ func (a *AbsentNodes) Other() *OtherCluster { return a.other }
 // Look returns a verdict for each node, by name.
 func (a *AbsentNodes) Look(ctx context.Context, nodes []AbsentNode) map[string]Verdict {
 	verdicts := make(map[string]Verdict, len(nodes))
-	l := &look{pool: a.pool, turns: make(chan struct{}, minLists), alive: map[agentAt]gossip.Member{}, missed: map[string]miss{}}
+	l := &look{pool: a.pool, turns: make(chan struct{}, minLists), alive: map[agentAt]gossip.Member{}, missed: map[agentAt]miss{}}
 	var unknown []agentAt
 	for _, n := range nodes {
 		ip, err := netip.ParseAddr(n.Address)
@@ -115,19 +115,20 @@ func (a *AbsentNodes) Look(ctx context.Context, nodes []AbsentNode) map[string]V
 	return verdicts
 }
 
-// judgeMissed adds the verdicts of the nodes that no list shows as alive. It reports whether one of them needs another look.
+// judgeMissed adds the verdicts of the nodes that have not answered, or that no list shows as alive. It reports whether one of them needs another look.
 func (a *AbsentNodes) judgeMissed(l *look, nodes []agentAt, verdicts map[string]Verdict) (undecided bool) {
 	failures := map[string]int{}
 	for _, n := range nodes {
-		if _, listed := l.alive[n]; listed {
+		why := l.missed[n]
+		if _, listed := l.alive[n]; listed && why == noTurn {
 			continue
 		}
 		failures[n.name] = a.failures[n.name]
-		if l.missed[n.name] == noAnswer {
+		if why == noAnswer {
 			failures[n.name]++
 		}
 		verdicts[n.name] = Unreachable
-		if l.missed[n.name] != gone && failures[n.name] < maxFailedLooks {
+		if why != gone && failures[n.name] < maxFailedLooks {
 			verdicts[n.name], undecided = LookAgain, true
 		}
 	}
@@ -145,7 +146,7 @@ type agentAt struct {
 type miss uint8
 
 const (
-	noTurn   miss = iota // other lists took too long
+	noTurn   miss = iota // it was not needed, or other lists took too long
 	noAnswer             // the connection or the exchange failed
 	gone                 // no agent runs at the address, or another one
 )
@@ -158,7 +159,7 @@ type look struct {
 	mu     sync.Mutex
 	lists  int
 	alive  map[agentAt]gossip.Member // the live members of all lists
-	missed map[string]miss           // by node name
+	missed map[agentAt]miss
 }
 
 // visitAll reads lists, from nodes in random order, until there are enough and each node that answers is alive in one of them.
@@ -179,15 +180,7 @@ func (l *look) visit(ctx context.Context, n agentAt) {
 		return
 	}
 	// A dead machine must not hold a turn, so the first connection only shows that the node answers.
-	if err := l.knock(ctx, n.at); errors.Is(err, syscall.ECONNREFUSED) {
-		l.miss(n, gone)
-		return
-	} else if err != nil {
-		l.miss(n, noAnswer)
-		return
-	}
-	if !l.takeTurn(ctx) {
-		l.miss(n, noTurn)
+	if !l.knock(ctx, n) || !l.takeTurn(ctx) {
 		return
 	}
 	defer func() { <-l.turns }()
@@ -204,14 +197,20 @@ func (l *look) visit(ctx context.Context, n agentAt) {
 	}
 }
 
-func (l *look) knock(ctx context.Context, at netip.AddrPort) error {
+// knock reports whether an agent accepts a connection.
+func (l *look) knock(ctx context.Context, n agentAt) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	conn, err := l.pool.dial(ctx, at.String())
-	if err != nil {
-		return err
+	conn, err := l.pool.dial(ctx, n.at.String())
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED):
+		l.miss(n, gone)
+	case err != nil:
+		l.miss(n, noAnswer)
+	default:
+		_ = conn.Close() // nothing was sent
 	}
-	return conn.Close()
+	return err == nil
 }
 
 func (l *look) takeTurn(ctx context.Context) bool {
@@ -235,7 +234,7 @@ func (l *look) covers(n agentAt) bool {
 func (l *look) miss(n agentAt, why miss) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.missed[n.name] = why
+	l.missed[n] = why
 }
 
 func (l *look) add(list gossip.MemberList) {
@@ -259,16 +258,12 @@ func (l *look) askServers(ctx context.Context, own string) (answering []string, 
 	servers := slices.DeleteFunc(slices.Collect(maps.Values(l.alive)), func(m gossip.Member) bool { return !isForeign(m) })
 	for _, sv := range servers[:min(len(servers), maxRemembered)] {
 		g.Go(func() error {
-			var list gossip.MemberList
-			err := l.knock(ctx, sv.AddrPort())
-			if err == nil {
-				list, err = l.pool.Peek(ctx, sv.AddrPort())
-			}
+			self, answers := l.identify(ctx, agentAt{sv.Name, sv.AddrPort()})
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			silent = silent || err != nil
-			if isForeign(list.Self) && l.pool.cfg.Identity.Check(list.Self) == nil {
-				answering = append(answering, list.Self.Name)
+			silent = silent || !answers
+			if isForeign(self) && l.pool.cfg.Identity.Check(self) == nil {
+				answering = append(answering, self.Name)
 			}
 			return nil
 		})
@@ -276,6 +271,18 @@ func (l *look) askServers(ctx context.Context, own string) (answering []string, 
 	_ = g.Wait() // a failure means silence
 	slices.Sort(answering)
 	return slices.Compact(answering), silent
+}
+
+// identify returns the process that answers at an agent's address.
+func (l *look) identify(ctx context.Context, n agentAt) (self gossip.Member, answers bool) {
+	if !l.knock(ctx, n) {
+		return gossip.Member{}, false
+	}
+	list, err := l.pool.Peek(ctx, n.at)
+	if err != nil {
+		l.miss(n, noAnswer)
+	}
+	return list.Self, err == nil
 }
 
 // clients returns the live client agents of all lists, sorted by name.

@@ -159,11 +159,14 @@ func TestLookWaitsForSilentServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, a := newFormerPool(t, 5)
 		f.agents[0].silent = true
-		for range 2 * maxFailedLooks {
+		for range maxFailedLooks - 1 {
 			f.wantLook(t, "the nodes list a silent server", a, 0, 6, 0)
 		}
+		for range maxFailedLooks {
+			f.wantLook(t, "its own node counts as dead", a, 0, 5, 1)
+		}
 		f.loseServer()
-		f.wantLook(t, "the nodes have noticed the loss", a, 5, 1, 0)
+		f.wantLook(t, "the nodes have noticed the loss", a, 5, 0, 1)
 	})
 }
 
@@ -227,9 +230,10 @@ func TestHasDeparted(t *testing.T) {
 		"a server is renamed":        {member(1, true, "dc1"), member(1, true, "dc2"), false},
 		"a server becomes a client":  {member(1, true, "dc1"), member(1, false, "dc1"), false},
 		"a server moves as a client": {member(1, true, "dc1"), member(1, false, "dc2"), true},
-		"a wiped server moves":       {member(1, true, "dc1"), member(2, true, "dc2"), true},
+		"a server's name is reused":  {member(1, true, "dc1"), member(2, true, "dc2"), false},
+		"a client reuses that name":  {member(1, true, "dc1"), member(2, false, "dc2"), false},
 	} {
-		if got := hasDeparted(tc.was, tc.now); got != tc.want {
+		if _, got := hasDeparted(tc.was, tc.now); got != tc.want {
 			t.Errorf("%s: hasDeparted returns %t, want %t", name, got, tc.want)
 		}
 	}

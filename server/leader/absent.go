@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -38,28 +39,32 @@ func (n *RestoredNodes) reset() {
 	n.found.Store(nil)
 }
 
-// lookAtAbsent returns the verdicts on the absent members, by name. A member without one may be pinged.
+// lookAtAbsent returns the verdicts on the absent members, by name. It returns nil, and so lan.Ping for all, unless the data
+// were restored from another cluster.
 func (r *Reconciler) lookAtAbsent(ctx context.Context, members []Member, restored uint64) map[string]lan.Verdict {
 	n := r.RestoredNodes
 	absent := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Status != Absent })
 	if len(absent) == 0 || restored != n.restored {
 		n.reset()
 	}
-	if n.looker == nil && len(absent) > 0 && n.NewLooker != nil {
+	first := n.looker == nil
+	if first && len(absent) > 0 && n.NewLooker != nil {
 		n.looker, n.restored = n.NewLooker(), restored
 	}
 	if n.looker == nil {
 		return nil
 	}
 	var nodes []lan.AbsentNode
+	verdicts := make(map[string]lan.Verdict, len(absent))
 	for _, m := range absent {
-		// A critical node gets no ping. A failed lookup fails the node's probe too.
-		if _, check, _ := r.lookup(ctx, m.Name); check != nil && check.Status != catalog.Critical {
+		verdicts[m.Name] = lan.LookAgain
+		// A critical node gets no ping, so one look at it is enough for the report. A failed lookup fails the node's probe too.
+		if _, check, _ := r.lookup(ctx, m.Name); check != nil && (first || check.Status != catalog.Critical) {
 			nodes = append(nodes, lan.AbsentNode{Name: m.Name, Address: m.Address})
 		}
 	}
 	known := n.looker.Other() != nil
-	verdicts := n.looker.Look(ctx, nodes)
+	maps.Copy(verdicts, n.looker.Look(ctx, nodes))
 	if other := n.looker.Other(); other != nil {
 		if !known {
 			r.Log.Warn("the restored data belong to a cluster that still runs, so this cluster leaves its agents alone and marks "+

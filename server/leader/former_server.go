@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/lan"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -15,9 +16,7 @@ import (
 // This file takes the vote and the service "consul" from a server that has restarted as a client agent.
 //
 // A gossip tag alone costs no vote, because a clone of a running server may start as a client agent with the same node ID. The server
-// must also have been silent at its raft address for formerSilence.
-
-const formerSilence = 10 * time.Second
+// must also have been silent at its raft address for lan.FormerServerWait.
 
 // formerServers holds the raft servers that the pool lists as client agents.
 type formerServers struct {
@@ -105,10 +104,10 @@ func (r *Reconciler) checkFormerServers(ctx context.Context, members []Member) (
 // probeFormerServer removes a server from raft once it has been silent for long enough.
 func (r *Reconciler) probeFormerServer(ctx context.Context, m Member) error {
 	r.recheckSoon(m.Name)
-	if r.former.note(m.ID, r.Cluster.Answers(ctx, m.ID)) < formerSilence {
+	if r.former.note(m.ID, r.Cluster.Answers(ctx, m.ID)) < lan.FormerServerWait {
 		return nil
 	}
-	err := r.Cluster.RemoveSilent(ctx, m.ID, formerSilence)
+	err := r.Cluster.RemoveSilent(ctx, m.ID, lan.FormerServerWait)
 	if err == nil {
 		r.Log.Warn("a server has restarted as a client agent, and was removed from raft; "+
 			"if that is a mistake, set server = true there and restart it", zap.String("member", m.Name))

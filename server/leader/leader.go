@@ -198,7 +198,13 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 	r.noteLost(members)
 	probes, err := r.checkFormerServers(ctx, members)
 	note(err)
-	var verdicts map[string]lan.Verdict // set before the probes run
+	var verdicts map[string]lan.Verdict
+	looked := make(chan struct{}) // only the probes of absent members wait for the look
+	probes = append(probes, func() error {
+		defer close(looked)
+		verdicts = r.lookAtAbsent(ctx, members, restored)
+		return nil
+	})
 	keptProbes := 0
 	for _, m := range members {
 		if ctx.Err() != nil {
@@ -212,10 +218,17 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 				r.pings.watch(m, true)
 			}
 			continue
-		case m.Status == Failed, m.Status == Absent, m.Status == Left && w.kept:
+		case m.Status == Absent:
+			r.pings.watch(m, true)
+			probes = append(probes, func() error {
+				<-looked
+				return r.failed(ctx, m, verdicts[m.Name])
+			})
+			continue
+		case m.Status == Failed, m.Status == Left && w.kept:
 			// A kept member is cut off from gossip, so it cannot refute a force-leave.
 			r.pings.watch(m, true)
-			probes = append(probes, func() error { return r.failed(ctx, m, verdicts[m.Name]) })
+			probes = append(probes, func() error { return r.failed(ctx, m, lan.Ping) })
 			continue
 		case m.Status == Left:
 			health, err := r.healthOfLeft(ctx, m)
@@ -249,7 +262,6 @@ func (r *Reconciler) Reconcile(ctx context.Context) error {
 			probes = append(probes, func() error { return r.probeCritical(ctx, m) })
 		}
 	}
-	verdicts = r.lookAtAbsent(ctx, members, restored)
 	note(runProbes(probes))
 	r.mu.Lock()
 	probing := maps.Clone(r.probing)

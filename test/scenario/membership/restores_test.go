@@ -35,6 +35,7 @@ func TestSpareStaysAlone(t *testing.T) {
 				s.Now("the spare has the data", s.reads("spare", "old"), s.gives("spare"), s.reports("spare", "restored-beside-cluster", "fra1"))
 				s.restart("spare")
 				s.Consistently(30*time.Second, "the spare has restarted", s.staysApart())
+				s.Now("the report is back", s.reports("spare", "restored-beside-cluster", "fra1"))
 			})
 		})
 	}
@@ -56,14 +57,19 @@ func TestEnrolledSpareStaysAlone(t *testing.T) {
 
 func TestSpareRestoresByCommand(t *testing.T) {
 	t.Parallel()
-	withSite(t, byHand, 1, func(s *site) {
-		s.addServer("spare", 1)
-		s.Up("spare")
-		s.Eventually(lab.Recovery, "the spare leads", s.writes("spare", "spare"))
-		s.restoreByCommand("spare", s.backup())
-		s.Consistently(90*time.Second, "the backup is tested", s.staysApart())
-		s.Now("the spare has the data", s.reads("spare", "old"))
-	})
+	for _, age := range []time.Duration{time.Second, 2 * time.Minute} {
+		t.Run(fmt.Sprint("after ", age), func(t *testing.T) {
+			t.Parallel()
+			withSite(t, byHand, 1, func(s *site) {
+				s.addServer("spare", 1)
+				s.Up("spare")
+				s.pass(age)
+				s.restoreByCommand("spare", s.backup())
+				s.Consistently(70*time.Second, "the backup is tested", s.staysApart())
+				s.Now("the spare has the data", s.reads("spare", "old"), s.reports("spare", "restored-beside-cluster", "fra1"))
+			})
+		})
+	}
 }
 
 func TestSpareHasServersName(t *testing.T) {

@@ -119,8 +119,20 @@ func TestServerBecomesClientElsewhere(t *testing.T) {
 		s.asClient(s.Nodes["fra3"])
 		s.moveTo("fra3", "ams", "ams1")
 		s.restart("fra3")
+		s.Consistently(9*time.Second, "the slip may still be undone", s.countsVoters("fra1", 3))
 		s.Eventually(lab.Recovery, "it is no server", s.hasVoters("fra1", "fra2"), s.answers("c1", "consul.service", "fra1", "fra2"),
 			s.reads("fra3", "ams"))
+	})
+}
+
+func TestNamesakeOfOtherDatacenterCostsNoVote(t *testing.T) {
+	t.Parallel()
+	withSite(t, []setup{plain}, 3, func(s *site) {
+		s.stop("fra3")
+		other := s.add(lab.Spec{Key: "other", Name: "fra3", IP: s.Nodes["fra3"].IP, Server: true, Expect: 1, Join: []string{"fra1"}})
+		other.Args = append(other.Args, "-datacenter=ams")
+		s.Up("other")
+		s.Consistently(time.Minute, "another machine has the name and the address", s.hasVoters(threeServers...))
 	})
 }
 
