@@ -3,9 +3,9 @@ package condition
 func serversGroup() Group {
 	return Group{"Servers and quorum", []Problem{
 		NoServer, ServerPortBlocked, NoLeader, NoElection, ServersWithoutData, ClusterNotFormed, BootstrapWaits, SurvivorAwaited,
-		RestoredBesideCluster, ServerDown, EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories, HistoryStopped, HistoryOfOldRelease, HistoryDropped,
-		KeptHistoryMissing, RecoveryWaits, RecoveryRefused, RecoverySuperseded,
-		ServersFarApart, RoundTripsUnknown,
+		RestoredBesideCluster, ServerDown, EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories,
+		HistoryStopped, HistoryOfOldRelease, HistoryDropped, KeptHistoryMissing, RecoveryWaits, RecoveryRefused,
+		RecoverySuperseded, ServersFarApart, RoundTripsUnknown,
 	}}
 }
 
