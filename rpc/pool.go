@@ -1,9 +1,9 @@
 package rpc
 
 import (
-	"consul.internal/internal/warning"
 	"time"
 
+	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
 )
 

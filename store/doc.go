@@ -21,6 +21,7 @@
 //	mark        the highest acknowledged index (disklog.Mark)
 //	lineage     a summary of the compacted log (lineage.go)
 //	dropped     exists while this server recovers from giving way to another history (dropped.go)
+//	redundant   the saved histories that hold no lost write; earlier releases ignore it (dropped.go)
 //	stopped     exists while this server waits for the servers of a later history (stopped.go)
 //	paused      exists while this server waits for an operator to choose a history (stopped.go)
 //	dismissed   the servers with another history that an operator has removed (stopped.go)
