@@ -10,14 +10,15 @@ import (
 
 func TestPeekKeepsPoolsApart(t *testing.T) {
 	for name, tc := range map[string]struct {
-		own, other []string // gossip keys
-		fails      bool
+		own, other        []string // gossip keys
+		sendsPlain, fails bool
 	}{
-		"plain":        {},
-		"encrypted":    {own: []string{keyA}, other: []string{keyA}},
-		"another key":  {own: []string{keyA}, other: []string{keyB}, fails: true},
-		"no key here":  {other: []string{keyA}, fails: true},
-		"no key there": {own: []string{keyA}, fails: true},
+		"plain":                      {},
+		"encrypted":                  {own: []string{keyA}, other: []string{keyA}},
+		"during the switch to a key": {own: []string{keyA}, sendsPlain: true},
+		"another key":                {own: []string{keyA}, other: []string{keyB}, fails: true},
+		"no key here":                {other: []string{keyA}, fails: true},
+		"no key there":               {own: []string{keyA}, fails: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -25,6 +26,7 @@ func TestPeekKeepsPoolsApart(t *testing.T) {
 				open := func(i int, keys []string) *Pool {
 					cfg := l.config(i)
 					cfg.Encryption.Keys = keys
+					cfg.Encryption.VerifyIncoming, cfg.Encryption.VerifyOutgoing = !tc.sendsPlain, !tc.sendsPlain
 					return l.open(cfg)
 				}
 				own, a, b := open(0, tc.own), open(1, tc.other), open(2, tc.other)

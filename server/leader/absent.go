@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -19,10 +20,10 @@ type Looker interface {
 	Other() *lan.OtherCluster
 }
 
-// RestoredNodes keeps a cluster whose data come from another cluster from taking the agents of that cluster, while it still runs.
+// RestoredNodes keeps a restored cluster from taking the agents of the cluster that saved the snapshot, while that one still runs.
 // The zero value lets the leader ping every node.
 type RestoredNodes struct {
-	// NewLooker returns nil unless the data come from another cluster. It is called for each leader and each restore.
+	// NewLooker returns nil unless the data were restored. It is called for each leader and each restore.
 	NewLooker func() Looker
 
 	looker   Looker
@@ -39,8 +40,22 @@ func (n *RestoredNodes) reset() {
 	n.found.Store(nil)
 }
 
+// lastRestore notices the restores during one leadership.
+type lastRestore struct {
+	known bool
+	index uint64    // the last result of Reconciler.Restored
+	at    time.Time // when that result changed; zero if it has not
+}
+
+func (l *lastRestore) note(index uint64) {
+	if l.known && index != l.index {
+		l.at = time.Now()
+	}
+	l.known, l.index = true, index
+}
+
 // lookAtAbsent returns the verdicts on the absent members, by name. It returns nil, and so lan.Ping for all, unless the data
-// were restored from another cluster.
+// were restored.
 func (r *Reconciler) lookAtAbsent(ctx context.Context, members []Member, restored uint64) map[string]lan.Verdict {
 	n := r.RestoredNodes
 	absent := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Status != Absent })

@@ -52,22 +52,26 @@ func (f *formerServers) note(id string, answers bool) time.Duration {
 	return time.Since(f.silent[id])
 }
 
-// asClient returns the member that shows a node ID as a client agent only. One that has left counts too, because nothing else would
-// remove its vote, unless the ID has another name as a server.
+// asClient returns the member that shows a node ID as a client agent. One that has left counts too, because nothing else would remove
+// its vote.
+//
+// The pool may also list the ID as a server under another name. The client agent then counts only if it runs at the address of that
+// server, and the server does not. Any other one may be a clone, beside a server that reboots.
 func asClient(id string, members []Member) (client Member, ok bool) {
-	var server bool
+	var servers []Member
 	for _, m := range members {
 		switch {
 		case m.ID != id, m.Status == Absent:
-		case m.Server != nil && m.Status == Alive:
-			return Member{}, false
 		case m.Server != nil:
-			server = true
+			servers = append(servers, m)
 		case m.Status == Alive, m.Status == Left && !ok:
 			client, ok = m, true
 		}
 	}
-	return client, ok && (client.Status == Alive || !server)
+	mayRun := func(sv Member) bool {
+		return sv.Status != Left && (sv.Status == Alive || client.Status != Alive || sv.Address != client.Address)
+	}
+	return client, ok && !slices.ContainsFunc(servers, mayRun)
 }
 
 // checkFormerServers removes the service of each former server that is not in raft any more, and returns a probe for each that is.

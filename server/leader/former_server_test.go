@@ -22,6 +22,8 @@ func TestFormerServer(t *testing.T) {
 		}
 		return m
 	}
+	clone := named("t", leader.Alive, false)
+	clone.Address = "10.0.0.2"
 	for name, tc := range map[string]struct {
 		members   []leader.Member
 		answersAt int // it answers once, after so many seconds
@@ -33,6 +35,7 @@ func TestFormerServer(t *testing.T) {
 		"renamed to a client":      {members: []leader.Member{named("s", leader.Failed, true), named("t", leader.Alive, false)}, removedAt: 11},
 		"has failed as a client":   {members: []leader.Member{named("s", leader.Failed, false)}},
 		"has failed as a server":   {members: []leader.Member{named("s", leader.Failed, true)}},
+		"reboots beside a clone":   {members: []leader.Member{named("s", leader.Failed, true), clone}},
 		"was once a client":        {members: []leader.Member{named("s", leader.Failed, true), named("t", leader.Left, false)}},
 		"is alive as a server too": {members: []leader.Member{named("s", leader.Alive, true), named("t", leader.Alive, false)}},
 	} {

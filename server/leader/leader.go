@@ -26,7 +26,7 @@ const (
 	interval = time.Minute
 	// retryPause is the wait before a failed or undecided member is checked again.
 	retryPause = time.Second
-	// unseenGrace is how long after PoolStarted a registered member may be absent from the gossip
+	// unseenGrace is how long after PoolStarted or a restore a registered member may be absent from the gossip
 	// pool. After an outage of all servers, agents rejoin within half this time.
 	unseenGrace = time.Minute
 	// maxProbes limits concurrent probes. Each probe sends packets until it ends, which adds up
@@ -125,6 +125,7 @@ type Reconciler struct {
 
 	pings     pings
 	former    formerServers
+	restore   lastRestore
 	began     time.Time       // when the first reconciliation ran
 	inherited map[string]bool // members that were failed, left or absent at the first reconciliation
 	unproven  []string        // live members not yet sent to spread; refilled by each reconciliation
@@ -363,6 +364,7 @@ func (r *Reconciler) reap(ctx context.Context, members []Member) (absent []Membe
 	if err != nil {
 		return nil, err
 	}
+	r.restore.note(r.Restored())
 	for _, c := range out.Checks {
 		name := catalog.Fold(c.Node)
 		if c.CheckID != catalog.SerfHealth || known[name] {
@@ -391,7 +393,7 @@ func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool, me
 	case w.kept, w.answers(), unheard, m.renamed:
 	case met || (r.ForgetAfter > 0 && open > r.ForgetAfter):
 		return Member{}, r.removeReaped(ctx, m)
-	case open > unseenGrace && c.Status != catalog.Critical:
+	case min(open, time.Since(r.restore.at)) > unseenGrace && c.Status != catalog.Critical:
 		r.Log.Info("member has not been seen since this server started, marking health critical", zap.String("member", c.Node))
 		err = r.critical(ctx, m.node())
 	}

@@ -143,6 +143,34 @@ func TestOnlyServerIsRestoredByCommand(t *testing.T) {
 	})
 }
 
+// A restore brings nodes that the server has never had a chance to see, however long it has run.
+func TestClientFollowsLateRestore(t *testing.T) {
+	t.Parallel()
+	withSite(t, []setup{plain}, 1, func(s *site) {
+		s.addServer("new1", 1)
+		s.Up("new1")
+		s.pass(2 * time.Minute)
+		backup := s.backup()
+		s.Down("fra1")
+		s.restoreByCommand("new1", backup)
+		s.wantFollowed("new1")
+	})
+}
+
+// The spare has created the data, which have since moved to another cluster.
+func TestFirstClusterAsSpareStaysAlone(t *testing.T) {
+	t.Parallel()
+	withSite(t, []setup{plain}, 1, func(s *site) {
+		s.addServer("spare", 1)
+		s.Up("spare")
+		s.Settle("spare")
+		s.restoreByCommand("fra1", s.backupOf("spare"))
+		s.Eventually(lab.Recovery, "production has the data", s.gives("fra1", "c1"), s.staysApart())
+		s.restoreByCommand("spare", s.backup())
+		s.Consistently(70*time.Second, "the backup is tested", s.staysApart())
+	})
+}
+
 func TestOnlyServerIsRestoredAtNewAddress(t *testing.T) {
 	t.Parallel()
 	withSite(t, allKinds, 1, func(s *site) {

@@ -153,6 +153,18 @@ func TestCloneAsClientCostsNoVote(t *testing.T) {
 	})
 }
 
+// The pool admits the clone as soon as the server has failed, and then refuses the server.
+func TestCloneBesideRebootCostsNoVote(t *testing.T) {
+	t.Parallel()
+	withSite(t, []setup{plain}, 3, func(s *site) {
+		s.addClient("clone", "fra1").ID = s.Nodes["fra3"].ID
+		s.Up("clone")
+		s.Down("fra3")
+		s.Eventually(time.Minute, "the clone is admitted", s.lists("fra1", "clone", gossip.StatusAlive))
+		s.Consistently(30*time.Second, "the server reboots", s.hasVoters(threeServers...))
+	})
+}
+
 func TestEnrolledMachineKeepsRoleAndDatacenter(t *testing.T) {
 	t.Parallel()
 	withSite(t, []setup{enrolled}, 3, func(s *site) {

@@ -167,9 +167,11 @@ func (s *site) must(at, line string) string {
 }
 
 // backup returns the path of a snapshot of the site.
-func (s *site) backup() string {
+func (s *site) backup() string { return s.backupOf("fra1") }
+
+func (s *site) backupOf(server string) string {
 	s.T.Helper()
-	return harness.Write(s.T, filepath.Join(s.T.TempDir(), "backup.snap"), s.must("fra1", "GET /v1/snapshot"))
+	return harness.Write(s.T, filepath.Join(s.T.TempDir(), "backup.snap"), s.must(server, "GET /v1/snapshot"))
 }
 
 // restoreAtStart makes a machine bootstrap from a snapshot.
