@@ -15,12 +15,13 @@ import (
 func withStubs(cfg Config, d Deps) Deps {
 	self := Candidate{ID: cfg.NodeID, Address: string(d.Transport.LocalAddr()), Status: "alive", Level: capability.Latest}
 	return *harness.Fill(&d, &Deps{
-		Feed:    func(changefeed.Batch) {},
-		Address: func(ServerID) (string, bool) { return "", false },
-		Pool:    func() []Candidate { return []Candidate{self} },
-		Peers:   noPeers{},
-		Demote:  func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) { return nil, errAlone },
-		Forget:  func(Candidate) {},
+		Feed:       func(changefeed.Batch) {},
+		Address:    func(ServerID) (string, bool) { return "", false },
+		Pool:       func() []Candidate { return []Candidate{self} },
+		Peers:      noPeers{},
+		ClientName: func(string) string { return "" },
+		Demote:     func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) { return nil, errAlone },
+		Forget:     func(Candidate) {},
 	})
 }
 

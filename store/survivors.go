@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -85,11 +86,21 @@ func (v *survivors) hasData(id string) bool {
 	return v.met[id]
 }
 
-// awaited returns the sorted names of the servers that have shown their data, and have not left.
+// awaited returns the sorted names of the servers that have shown their data, and have not left. One that has restarted as a client
+// agent still has those data. Its leave does not count, because a client agent leaves at every stop.
 func (v *survivors) awaited() (names []string) {
+	v.mu.Lock()
+	unlisted := maps.Clone(v.met)
+	v.mu.Unlock()
 	for _, c := range v.s.deps.Pool() {
-		if c.Status != "left" && v.hasData(c.ID) {
+		if unlisted[c.ID] && c.Status != "left" {
 			names = append(names, c.Name)
+		}
+		delete(unlisted, c.ID)
+	}
+	for id := range unlisted {
+		if name := v.s.deps.ClientName(id); name != "" {
+			names = append(names, name)
 		}
 	}
 	slices.Sort(names)

@@ -77,6 +77,16 @@ func (p *Pools) Servers() map[string]lan.Server {
 	return nil
 }
 
+// ClientName returns the name of the client agent with a node ID, in any status, or "".
+func (p *Pools) ClientName(id string) string {
+	for _, m := range p.members() {
+		if m.ID == id && m.Server == nil {
+			return m.Name
+		}
+	}
+	return ""
+}
+
 // AwaitingBootstrap returns the names of the live servers if none of them belongs to a cluster, and there are too few of them to
 // bootstrap a cluster.
 func (p *Pools) AwaitingBootstrap() (names []string) {

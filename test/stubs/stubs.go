@@ -72,12 +72,13 @@ func (noRaft) RemoveForeign(context.Context, string) error               { retur
 func Store(cfg store.Config, d store.Deps) store.Deps {
 	self := store.Candidate{ID: cfg.NodeID, Address: string(d.Transport.LocalAddr()), Status: "alive", Level: capability.Latest}
 	return *harness.Fill(&d, &store.Deps{
-		Feed:    func(changefeed.Batch) {},
-		Address: func(store.ServerID) (string, bool) { return "", false },
-		Pool:    func() []store.Candidate { return []store.Candidate{self} },
-		Peers:   noPeers{},
-		Demote:  func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) { return nil, errAlone },
-		Forget:  func(store.Candidate) {},
+		Feed:       func(changefeed.Batch) {},
+		Address:    func(store.ServerID) (string, bool) { return "", false },
+		Pool:       func() []store.Candidate { return []store.Candidate{self} },
+		Peers:      noPeers{},
+		ClientName: func(string) string { return "" },
+		Demote:     func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) { return nil, errAlone },
+		Forget:     func(store.Candidate) {},
 	})
 }
 

@@ -70,6 +70,31 @@ func TestEmptiedServersWaitForRecovery(t *testing.T) {
 	})
 }
 
+func TestSurvivorStartsAsClient(t *testing.T) {
+	t.Parallel()
+	for _, datacenter := range []string{"fra", "dc1"} {
+		t.Run(datacenter, func(t *testing.T) {
+			t.Parallel()
+			withSite(t, []setup{plain}, 3, func(s *site) {
+				s.stopSurvivor(newServers...)
+				survivor := s.Nodes["fra1"]
+				undo := s.asClient(survivor)
+				s.moveTo("fra1", datacenter, "new1")
+				s.Up("fra1")
+				s.Consistently(30*time.Second, "the survivor runs as a client agent", s.areEmpty(newServers...))
+				s.Now("the status names the survivor", s.reports("new1", "survivor-awaited", "fra1"))
+				s.Must(s.Leave(survivor))
+				s.Consistently(10*time.Second, "it has stopped", s.areEmpty(newServers...))
+				undo()
+				s.recoverAlone("fra1")
+				survivor.Args = append(survivor.Args, "-retry-join=new1")
+				s.Up("fra1")
+				s.Eventually(time.Minute, "the survivor leads", s.reads("c1", "old"), s.reads("new1", "old"))
+			})
+		})
+	}
+}
+
 func TestForceLeaveEndsTheWait(t *testing.T) {
 	t.Parallel()
 	withSite(t, []setup{plain}, 3, func(s *site) { // with ACLs, no empty server can verify the token
