@@ -135,13 +135,14 @@ type RaftHistoryRequest struct {
 
 // RaftHistoryReply describes a server's history. Server.Collides refers to the last entry of the caller.
 type RaftHistoryReply struct {
-	ClusterID string
-	Server    lineage.Server
-	Names     map[string]string // the node names of Server.Voters by ID, which a server with an old disk may not know
-	Epoch     uint64
-	Dropped   *DroppedHistory `cbor:",omitempty"` // nil unless the cluster has yet to exceed a history that this server has dropped
-	Report    lineage.Report
-	Dismissed []string `cbor:",omitempty"` // the IDs of the rivals that an operator has removed at this server's side
+	ClusterID  string
+	Server     lineage.Server
+	Names      map[string]string // the node names of Server.Voters by ID, which a server with an old disk may not know
+	Epoch      uint64
+	Datacenter string          `cbor:",omitempty"` // from the server's configuration; releases up to 0.7.0 omit it
+	Dropped    *DroppedHistory `cbor:",omitempty"` // nil unless the cluster has yet to exceed a history that this server has dropped
+	Report     lineage.Report
+	Dismissed  []string `cbor:",omitempty"` // the IDs of the rivals that an operator has removed at this server's side
 }
 
 // DroppedHistory says how far a dropped history had come. Agents and name servers may have seen these numbers.

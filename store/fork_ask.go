@@ -61,7 +61,7 @@ func (f *Forks) Answer(in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error
 	n := f.s.node.Load()
 	out := f.describe(n)
 	out.Server.Collides = f.s.lineage.entry(n, in.Lineage.Tip.Index).Collides(in.Lineage.Tip)
-	out.Report, out.Names = f.report(), map[string]string{}
+	out.Report, out.Names, out.Datacenter = f.report(), map[string]string{}, f.s.cfg.Datacenter
 	for _, id := range append(slices.Clone(out.Server.Voters), out.Server.ID) {
 		if name := f.nameOf(id); name != "" {
 			out.Names[id] = name

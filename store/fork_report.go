@@ -116,6 +116,9 @@ func (f *Forks) Reports(ctx context.Context) lineage.Reports {
 	answers, _ := f.askAll(ctx, n, own, machines)
 	reports := lineage.Reports{f.report()}
 	for _, r := range answers {
+		if !strings.EqualFold(r.Datacenter, f.s.cfg.Datacenter) {
+			r.Report.OtherDatacenter = r.Datacenter
+		}
 		reports = append(reports, r.Report)
 	}
 	slices.SortStableFunc(reports, func(a, b lineage.Report) int { return strings.Compare(a.Node, b.Node) })

@@ -118,6 +118,8 @@ func (r *reportBuilder) readComponent(ctx context.Context, c Component) {
 			title = failingDisk
 		case found.Code == condition.RecoveryWaits.Code, found.Code == condition.RecoveryRefused.Code:
 			title = "A server has an unused recovery"
+		case found.Code == condition.ServerOfOtherDatacenter.Code:
+			title = "The servers disagree about their datacenter"
 		case found.Severity == condition.Unknown: // a component that has answered in part does not change the exit code
 			found.Severity = condition.Advice
 		}

@@ -104,12 +104,31 @@ func (r *reportBuilder) readVoters(ctx context.Context) {
 
 // awaitedSurvivors explains why empty servers form no cluster.
 func (r *reportBuilder) awaitedSurvivors() Finding {
-	return Finding{
+	return r.withClients(Finding{
 		problem: condition.SurvivorAwaited.With(phrase(r.survivors), "NAME").ForEach(r.survivors),
 		Title:   "The servers of " + r.Datacenter + " wait for their data",
 		Text: "there is no leader, so all writes fail; the running servers are empty, and form no new cluster " +
 			"because they have seen the data on " + phrase(r.survivors),
+	})
+}
+
+// withClients returns f with another remedy if voters or awaited survivors run as client agents, because starting them does nothing.
+func (r *reportBuilder) withClients(f Finding) Finding {
+	if !r.local {
+		return f
 	}
+	var names []string
+	for _, m := range r.Members(false) {
+		votes := slices.ContainsFunc(r.raftServers, func(s *rpc.RaftServer) bool { return s.Voter && s.ID == m.Tags["id"] && s.Status == "" })
+		if m.Tags["role"] != "consul" && m.Status == memberAlive && (votes || slices.Contains(r.survivors, m.Name)) {
+			names = append(names, m.Name)
+		}
+	}
+	if len(names) > 0 {
+		f.Text += "; running as a client agent: " + phrase(names)
+		f.problem = f.problem.Detailed("set server = true on " + phrase(names) + ", and restart the agent there. Do not delete any data directory")
+	}
+	return f
 }
 
 func (r *reportBuilder) withoutLeader() Finding {
@@ -133,7 +152,7 @@ func (r *reportBuilder) withoutLeader() Finding {
 		f.problem = condition.ServersWithoutData.With(phrase(intact))
 		f.Text += "; running without data, and so without a vote: " + phrase(empty)
 	}
-	return f
+	return r.withClients(f)
 }
 
 // withNames adds the node name to each address among the dead voters, if the catalog has it.

@@ -5,7 +5,7 @@ func serversGroup() Group {
 		NoServer, ServerPortBlocked, NoLeader, NoElection, ServersWithoutData, ClusterNotFormed, BootstrapWaits, SurvivorAwaited,
 		RestoredBesideCluster, ServerDown, EnrolledServerDown, ServerMissing, TwoServers, TwoClusters, TwoHistories,
 		HistoryStopped, HistoryOfOldRelease, HistoryDropped, KeptHistoryMissing, RecoveryWaits, RecoveryRefused,
-		RecoverySuperseded, ServersFarApart, RoundTripsUnknown,
+		RecoverySuperseded, ServerOfOtherDatacenter, ServersFarApart, RoundTripsUnknown,
 	}}
 }
 
@@ -83,7 +83,12 @@ var (
 		OnlyIf: "those data are lost for good",
 		Final: do(`restore a backup, as "Into a new cluster" in docs/guides/backup.md says. `+
 			"To begin without data, restart every waiting server, or in a cluster without ACLs run: %s",
-			cmd{"consul", "force-leave", "{NAME}"}),
+			cmd{"consul", "force-leave", "-prune", "{NAME}"}),
+	}
+	ServerOfOtherDatacenter = Problem{
+		Code: "server-of-other-datacenter", Topic: "servers", Severity: Degraded,
+		Meaning: "A server of the cluster is configured with another datacenter than the others.",
+		Remedy:  do("give {SERVER} the datacenter of the other servers, and restart it; during a rename, go on with docs/guides/rename.md"),
 	}
 	RestoredBesideCluster = Problem{
 		Code: "restored-beside-cluster", Topic: "servers", Severity: Degraded,

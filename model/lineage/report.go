@@ -37,6 +37,8 @@ type Report struct {
 	Outdated []string `json:",omitempty"`
 	// DiskFails is set while the server cannot add to its history, because its disk is full or hangs.
 	DiskFails bool `json:",omitempty"`
+	// OtherDatacenter is the server's datacenter, if it differs from that of the server that has collected the reports.
+	OtherDatacenter string `json:",omitempty"`
 	// WaitingPeers and RefusedPeers are the paths of PeersFile and RefusedPeersFile, if these exist.
 	WaitingPeers, RefusedPeers string `json:",omitempty"`
 }
@@ -155,6 +157,11 @@ func (r Report) Conditions() (l condition.List) {
 		l.Add(condition.HistoryOfOldRelease.With(name),
 			"server %s does not follow server %s, which has led another history of the data and runs a release that cannot give way",
 			r.Node, name)
+	}
+	if r.OtherDatacenter != "" {
+		l.Add(condition.ServerOfOtherDatacenter.With(r.Node).About(r.Node),
+			"server %s has datacenter = %q, but still belongs to this cluster. While it leads, the other agents count as failed, "+
+				"and their services leave DNS", r.Node, r.OtherDatacenter)
 	}
 	for _, path := range r.Saved {
 		if slices.Contains(r.Redundant, path) {

@@ -25,6 +25,7 @@ var scenarios = []struct {
 	{"client loses server", clientLosesServer, "no-server", "server-port-blocked"},
 	{"empty servers wait", emptyServersWait, "bootstrap-waits", ""},
 	{"survivor is lost", survivorIsLost, "survivor-awaited", ""},
+	{"server has a slip", serverHasSlip, "", "server-of-other-datacenter no-leader"},
 	{"restored cluster takes over", restoredClusterTakesOver, "restored-beside-cluster", ""},
 	{"first server is put back", firstServerIsPutBack, "", "two-histories history-stopped history-dropped"},
 	{"recovery is abandoned", recoveryIsAbandoned, "recovery-waits recovery-refused", ""},

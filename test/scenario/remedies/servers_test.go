@@ -196,3 +196,30 @@ func restoredClusterTakesOver(t *testing.T, r *record) {
 		o.seesEnd("1c1")
 	})
 }
+
+func serverHasSlip(t *testing.T, r *record) {
+	lab.WithSites(t, "1s1 1s2 1s3", nil, func(s *lab.Sites) {
+		o := &operator{s.Cluster, r, lab.RootToken}
+		restartWith := func(flags ...string) {
+			o.Nodes["1s3"].Args = append(o.Nodes["1s3"].Args, flags...)
+			o.run("1s3", restartAgent)
+		}
+		restartWith("-datacenter=dc2")
+		time.Sleep(10 * time.Second)
+		o.sees("1s1", "server-of-other-datacenter", "1s3", `"dc2"`).says("give 1s3 the datacenter of the other servers")
+		restartWith("-datacenter=dc1")
+		o.await("1s1", "the removal of the wrong name, as in the guide", func(r *situation.Report) bool {
+			o.try("1s1", "consul federation forget dc2")
+			return r.Datacenters == 0
+		})
+		o.seesEnd("1s1", "server-of-other-datacenter")
+
+		o.Down("1s2")
+		restartWith("-server=false", "-bootstrap-expect=0")
+		o.sees("1s1", "no-leader", "running as a client agent: 1s3").says("set server = true on 1s3")
+		restartWith("-server=true", "-bootstrap-expect=3")
+		o.await("1s1", "a leader", func(r *situation.Report) bool { return r.Servers.Leader })
+		o.Up("1s2")
+		o.seesEnd("1s1", "no-leader")
+	})
+}
