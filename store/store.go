@@ -48,8 +48,8 @@ type Deps struct {
 	Address func(id raft.ServerID) (string, bool)
 	// Pool returns all servers of the datacenter, this one included, whatever their status.
 	Pool func() []Candidate
-	// ClientName returns the name of the client agent with a node ID in the gossip pool, whatever its status, or "".
-	ClientName func(id string) string
+	// MemberName returns the name of the gossip member with a node ID, whatever its role and status, or "".
+	MemberName func(id string) string
 	// Peers makes RPCs to the other servers.
 	Peers Peers
 	// Demote asks the leader to demote this server to a non-voter.

@@ -19,7 +19,7 @@ func withStubs(cfg Config, d Deps) Deps {
 		Address:    func(ServerID) (string, bool) { return "", false },
 		Pool:       func() []Candidate { return []Candidate{self} },
 		Peers:      noPeers{},
-		ClientName: func(string) string { return "" },
+		MemberName: func(string) string { return "" },
 		Demote:     func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) { return nil, errAlone },
 		Forget:     func(Candidate) {},
 	})

@@ -99,7 +99,7 @@ func (v *survivors) awaited() (names []string) {
 		delete(unlisted, c.ID)
 	}
 	for id := range unlisted {
-		if name := v.s.deps.ClientName(id); name != "" {
+		if name := v.s.deps.MemberName(id); name != "" {
 			names = append(names, name)
 		}
 	}

@@ -77,10 +77,11 @@ func (p *Pools) Servers() map[string]lan.Server {
 	return nil
 }
 
-// ClientName returns the name of the client agent with a node ID, in any status, or "".
-func (p *Pools) ClientName(id string) string {
+// MemberName returns the name of the LAN member with a node ID, in any status, or "". The role does not matter, because a client agent
+// that restarts as a server reaches Servers only with the next refresh.
+func (p *Pools) MemberName(id string) string {
 	for _, m := range p.members() {
-		if m.ID == id && m.Server == nil {
+		if m.ID == id {
 			return m.Name
 		}
 	}

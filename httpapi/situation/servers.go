@@ -124,10 +124,15 @@ func (r *reportBuilder) withClients(f Finding) Finding {
 			names = append(names, m.Name)
 		}
 	}
-	if len(names) > 0 {
-		f.Text += "; running as a client agent: " + phrase(names)
-		f.problem = f.problem.Detailed("set server = true on " + phrase(names) + ", and restart the agent there. Do not delete any data directory")
+	if len(names) == 0 {
+		return f
 	}
+	f.Text += "; running as a client agent: " + phrase(names)
+	steps := "set server = true on " + phrase(names) + ", and restart the agent there. Do not delete any data directory"
+	if len(r.survivors) > 0 { // the role may be intended
+		steps += "; only if " + f.problem.OnlyIf + ", " + f.problem.Final.String()
+	}
+	f.problem = f.problem.Detailed(steps)
 	return f
 }
 

@@ -386,14 +386,14 @@ func (r *Reconciler) reapOne(ctx context.Context, c *catalog.Check, met bool, me
 		return Member{}, err
 	}
 	m := Member{ID: node.ID, Name: node.Name, Address: node.Address, Status: Absent, renamed: isRenamed(node, met, members)}
-	w, open := r.pings.of(m), time.Since(r.PoolStarted)
+	w, open := r.pings.of(m), min(time.Since(r.PoolStarted), time.Since(r.restore.at))
 	// The previous leader may have kept this node passing through pings, and a new leader has no ping results yet.
 	unheard := m.ID != "" && c.Status != catalog.Critical && (r.began.IsZero() || r.mayBeMoving(m))
 	switch {
 	case w.kept, w.answers(), unheard, m.renamed:
 	case met || (r.ForgetAfter > 0 && open > r.ForgetAfter):
 		return Member{}, r.removeReaped(ctx, m)
-	case min(open, time.Since(r.restore.at)) > unseenGrace && c.Status != catalog.Critical:
+	case open > unseenGrace && c.Status != catalog.Critical:
 		r.Log.Info("member has not been seen since this server started, marking health critical", zap.String("member", c.Node))
 		err = r.critical(ctx, m.node())
 	}

@@ -1,6 +1,7 @@
 package leader_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,4 +56,26 @@ func TestOnlyRestoredSelfKeepsServices(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A server that has run for days has had no chance to see the nodes of a snapshot that it restores now.
+func TestRestoreRestartsWaitForAbsentNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, restored := newWorld(), uint64(0)
+		r := stubs.Reconciler(&leader.Reconciler{
+			Caller: w, PoolStarted: time.Now().Add(-100 * time.Hour), ForgetAfter: 72 * time.Hour, Log: zap.NewNop(),
+			Members: func() []leader.Member { return nil }, Restored: func() uint64 { return restored },
+			Reachable: func(context.Context, leader.Member) bool { return true },
+		})
+		harness.Must(t, r.Reconcile(t.Context()))
+		restored, w.nodes["n"] = 1000, &catalog.Node{ID: "id-n", Name: "n", Address: "10.0.0.1"}
+		w.checks["n"] = &catalog.Check{Node: "n", CheckID: catalog.SerfHealth, Status: catalog.Passing}
+		for _, want := range []string{"", "n critical"} {
+			harness.Must(t, r.Reconcile(t.Context()))
+			if got := w.takeTrace(); got != want {
+				t.Errorf("Reconcile does %q, want %q", got, want)
+			}
+			time.Sleep(2 * time.Minute)
+		}
+	})
 }

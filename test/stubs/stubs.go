@@ -76,7 +76,7 @@ func Store(cfg store.Config, d store.Deps) store.Deps {
 		Address:    func(store.ServerID) (string, bool) { return "", false },
 		Pool:       func() []store.Candidate { return []store.Candidate{self} },
 		Peers:      noPeers{},
-		ClientName: func(string) string { return "" },
+		MemberName: func(string) string { return "" },
 		Demote:     func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) { return nil, errAlone },
 		Forget:     func(store.Candidate) {},
 	})
