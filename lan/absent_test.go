@@ -121,6 +121,7 @@ func (f *formerPool) wantLook(t *testing.T, when string, a *AbsentNodes, ping, a
 	for _, v := range a.Look(t.Context(), nodes) {
 		got[v]++
 	}
+	synctest.Wait() // the test changes the agents next
 	if want := [3]int{Ping: ping, LookAgain: again, Unreachable: unreachable}; got != want {
 		t.Errorf("%s: Look gives %v for Ping, LookAgain and Unreachable, want %v", when, got, want)
 	}
