@@ -28,7 +28,7 @@ import (
 //   - If one is silent, the nodes may not have noticed its loss yet, or a firewall may hide it. The leader looks again.
 //   - Otherwise it pings the nodes that are alive in those lists.
 //
-// One list stands for all nodes in it, so a pool of any size costs a few lists for each look.
+// One list covers all nodes in it, so a pool of any size costs a few lists for each look.
 
 const (
 	// minLists is how many lists are read before any ping, if so many nodes answer. A single node may be cut off from its servers.

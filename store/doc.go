@@ -9,7 +9,8 @@
 // pool, and raft's configuration stores only the last known ones, so all servers may restart with
 // new addresses, also each other's (addresses.go). A cluster is bootstrapped either by a single server (Config.Bootstrap) or jointly
 // by the expected number of servers (Config.Expect; see Bootstrapper and pledge.go). It starts empty
-// or from an archive (seed.go), and never empty beside data that a founder has met (survivors.go). The leader adds later servers (Members), and Autopilot promotes them.
+// or from an archive (seed.go), and never empty beside data that a founder has met (survivors.go).
+// The leader adds later servers (Members), and Autopilot promotes them.
 // Autopilot removes a dead voter only when it was replaced (size.go), and no removal ends the quorum (removal.go).
 //
 // Files in <data_dir>/raft:
