@@ -2,6 +2,7 @@ package store
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/boottime"
@@ -17,10 +18,11 @@ import (
 //
 // A leader is current as of the last heartbeat that a majority has acknowledged. All times come from Deps.Clock.
 type progress struct {
-	mu      sync.Mutex
-	current time.Time // the state includes every entry committed before this time
-	index   uint64    // a commit index that has not been applied yet, or 0
-	heard   time.Time // when the leader announced index
+	current atomic.Pointer[time.Time] // the state includes every entry committed before this time; written under mu
+
+	mu    sync.Mutex
+	index uint64    // a commit index that has not been applied yet, or 0
+	heard time.Time // when the leader announced index
 
 	last   time.Time // when the latest message arrived
 	series int       // number of messages since the last pause
@@ -39,9 +41,17 @@ func (p *progress) advance(applied uint64) {
 
 // raise moves current forward to t. The caller holds p.mu.
 func (p *progress) raise(t time.Time) {
-	if t.After(p.current) {
-		p.current = t
+	if t.After(p.asOf()) {
+		p.current.Store(new(t))
 	}
+}
+
+// asOf returns current, or the zero time if no leader has confirmed the state.
+func (p *progress) asOf() time.Time {
+	if t := p.current.Load(); t != nil {
+		return *t
+	}
+	return time.Time{}
 }
 
 // noteCommitted records the commit index in a leader's message.
@@ -75,14 +85,16 @@ func (s *Store) noteLeading(t time.Time) {
 // Age returns the time since this server's state was last known to have all committed writes. It is 0 on a leader that a majority
 // has confirmed within the lease duration. Being the leader is not enough, because a process that was frozen still believes that it
 // leads.
+//
+// DNS calls Age for each batch of queries, so Age does not wait for a holder of progress.mu, which may have lost its CPU. The result
+// can then be too high by the time between two messages of the leader.
 func (s *Store) Age() time.Duration {
 	n, p := s.node.Load(), &s.progress
-	p.mu.Lock()
-	if n != nil {
+	if n != nil && p.mu.TryLock() {
 		p.advance(n.AppliedIndex())
+		p.mu.Unlock()
 	}
-	age := s.deps.Clock.Since(p.current)
-	p.mu.Unlock()
+	age := s.deps.Clock.Since(p.asOf())
 	switch {
 	case s.IsLeader() && (age < s.lease.length || s.lease.holds()): // a single voter gets no acknowledgements
 		return 0
@@ -94,7 +106,5 @@ func (s *Store) Age() time.Duration {
 
 // isOutdated reports whether this leader has gone unconfirmed for so long that it may have been replaced, as after a suspend.
 func (s *Store) isOutdated() bool {
-	s.progress.mu.Lock()
-	defer s.progress.mu.Unlock()
-	return s.deps.Clock.Since(s.progress.current) > s.lease.length+transport.SeriesGap
+	return s.deps.Clock.Since(s.progress.asOf()) > s.lease.length+transport.SeriesGap
 }
