@@ -61,6 +61,7 @@ type SOA = authdns.SOA
 // Limits bounds the resources that clients can use.
 type Limits struct {
 	UDPInFlight      int           // maximum concurrent UDP queries, and queue length; a full queue drops an old query
+	UDPBurst         int           // queue length during a short burst
 	TCPConns         int           // concurrent connections for each listening address
 	TCPConnsPerAddr  int           // concurrent connections from one client address
 	TCPIdle          time.Duration // how long a connection may be idle
@@ -85,6 +86,7 @@ func DefaultConfig() Config {
 		Guard:          DefaultGuard(),
 		Limits: Limits{
 			UDPInFlight:      udpInFlight(),
+			UDPBurst:         1 << 14,                // more than a socket holds
 			TCPConns:         1024,                   // each connection has a goroutine and 8 KiB of buffers
 			TCPConnsPerAddr:  128,                    // forwarders keep far fewer connections open
 			TCPIdle:          10 * time.Second,       // RFC 7766, section 6.2.3: seconds, not minutes

@@ -2,6 +2,8 @@ package dnsserver
 
 import (
 	"context"
+	"hash/maphash"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,7 +22,8 @@ import (
 
 // The fast path answers three kinds of queries from pre-encoded bytes: repeats of earlier queries, queries for names known not to
 // exist, and queries with a cached upstream answer (see fast_cached.go). The slow path handles everything else and is the reference
-// for what an answer contains. Slow-path answers are packed for reuse, and repacked when their data changes.
+// for what an answer contains. Slow-path answers are packed for reuse. Small answers are packed without the slow path when their
+// data changes, and at the first UDP query for a plain name (see fast_inline.go).
 
 // fast holds the fast-path state that survives a reload. Server.fast is nil if the source does
 // not report changes.
@@ -39,6 +42,7 @@ type fast struct {
 	// packing flags the answers currently being packed, indexed by a hash of the query, so that two
 	// goroutines rarely pack the same answer.
 	packing [256]atomic.Bool
+	seed    maphash.Seed
 	// packAfter is the earliest time, in Unix nanoseconds, at which the next large answer may be
 	// packed (see packPause).
 	packAfter atomic.Int64
@@ -46,6 +50,8 @@ type fast struct {
 	replies sync.Pool
 	// noWait is the context for lookups made while packing. It makes a lookup fail instead of waiting for a server.
 	noWait context.Context
+	// noLock replaces noWait in a UDP reader. It also makes a lookup fail instead of waiting for a lock.
+	noLock context.Context
 	// clock is the monotonic clock by which packed answers expire. Expiry times are relative to start.
 	clock boottime.Clock
 	start time.Time
@@ -117,6 +123,7 @@ func newFast(src authdns.Source, clock boottime.Clock) *fast {
 		return nil
 	}
 	f := &fast{source: cacheable, versions: fastpath.NewVersions(), noWait: view.NoWait(), clock: clock, start: clock.Now()}
+	f.seed, f.noLock = maphash.MakeSeed(), view.NoLock()
 	f.defaults = []byte(catalog.AllServices)
 	f.guesses = rate.NewLimiter(guessesPerSecond, 10*guessesPerSecond)
 	f.replies.New = func() any { return &fastpath.Reply{} }
@@ -134,13 +141,14 @@ func newFast(src authdns.Source, clock boottime.Clock) *fast {
 // datacenterID returns the index of dc in f.datacenters, adding it if necessary. It reports
 // false if the list is full.
 func (f *fast) datacenterID(dc string) (uint16, bool) {
+	if i := slices.Index(*f.datacenters.Load(), dc); i >= 0 { // a UDP reader must not wait for the lock
+		return uint16(i), true
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	list := *f.datacenters.Load()
-	for i, s := range list {
-		if s == dc {
-			return uint16(i), true
-		}
+	if i := slices.Index(list, dc); i >= 0 {
+		return uint16(i), true
 	}
 	if len(list) == maxDatacenters {
 		return 0, false

@@ -2,8 +2,8 @@ package dnsserver
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
+	"hash/maphash"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,6 +13,7 @@ import (
 	"consul.internal/agent/usage"
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
+	"consul.internal/model/lookups"
 	"consul.internal/steer"
 	"consul.internal/view"
 )
@@ -59,29 +60,16 @@ func (s *Server) repack(live *live, q *fastpath.Query, from client, nameError bo
 	if expensive(live, q, from) && time.Now().UnixNano() < s.fast.packAfter.Load() {
 		return
 	}
-	lock := &s.fast.packing[binary.BigEndian.Uint16(q.Key[max(0, q.KeyLen/2-2):])%uint16(len(s.fast.packing))]
+	lock := &s.fast.packing[maphash.Bytes(s.fast.seed, q.Key[:q.KeyLen])%uint64(len(s.fast.packing))]
 	if !lock.CompareAndSwap(false, true) {
 		return
 	}
 	defer lock.Store(false)
-	p := &packer{s: s, live: live, q: q, name: q.Text(), client: fastClientOf(q, from)}
 	began := time.Now()
-	answer, mark, ok := p.pack(nameError)
+	s.newPacker(live, q, from).packAndStore(nameError)
 	if took := time.Since(began); took > slowPacking {
 		s.fast.packAfter.Store(began.Add((packPause + 1) * took).UnixNano())
 	}
-	if !ok {
-		return
-	}
-	// If Put fails, the slow path keeps answering.
-	if place := live.zone.Networks().Find(p.client); p.byLocality || place.Away() {
-		_ = live.packed.table.Put(q.LocalKey(place.Number), answer, mark, s.fast.versions.Current)
-		if place.Away() {
-			return
-		}
-		answer = fastpath.Signpost()
-	}
-	_ = live.packed.table.Put(q.Key[:q.KeyLen], answer, mark, s.fast.versions.Current)
 }
 
 // Answers for services with hundreds of instances take milliseconds to pack. If packing one took time d, the packing of large
@@ -119,6 +107,46 @@ type packer struct {
 
 	client     netip.Addr
 	byLocality bool // set by pack: the answer holds only for the client's locality
+	inReader   bool // a UDP reader is packing, so the packer gives up where it would need a lock or much time
+	first      bool // the query has no entry, and the slow path has not answered it
+}
+
+func (s *Server) newPacker(live *live, q *fastpath.Query, from client) *packer {
+	return &packer{s: s, live: live, q: q, name: q.Text(), client: fastClientOf(q, from)}
+}
+
+// packAndStore packs the answer and puts it into the table, if possible.
+func (p *packer) packAndStore(nameError bool) {
+	answer, mark, ok := p.pack(nameError)
+	if !ok {
+		return
+	}
+	if place := p.live.zone.Networks().Find(p.client); p.byLocality || place.Away() {
+		p.put(p.q.LocalKey(place.Number), answer, mark)
+		if place.Away() {
+			return
+		}
+		answer = fastpath.Signpost()
+	}
+	p.put(p.q.Key[:p.q.KeyLen], answer, mark)
+}
+
+// put stores an entry in the table. If that fails, the slow path keeps answering.
+func (p *packer) put(key []byte, answer fastpath.Answer, mark fastpath.Validity) {
+	table, current := p.live.packed.table, p.s.fast.versions.Current
+	if p.inReader {
+		table.TryPut(key, answer, mark, current)
+	} else {
+		_ = table.Put(key, answer, mark, current)
+	}
+}
+
+// allot returns the row in which the lookups of a name are recorded. It reports false if a reader would have to wait for it.
+func (p *packer) allot(hit lookups.Hit) (usage.Row, bool) {
+	if p.inReader {
+		return p.s.deps.Lookups.TryAllot(hit)
+	}
+	return p.s.deps.Lookups.Allot(hit), true
 }
 
 // pack returns the packed answer, its validity, and whether to store it in the table. An empty
@@ -128,16 +156,20 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 	now := time.Now()
 	began := p.s.fast.elapsed(now)
 	rec := p.s.newRecorder(p.live, began)
+	ctx := p.s.fast.noWait
+	if p.inReader {
+		ctx, rec.inReader = p.s.fast.noLock, true
+	}
 	z := p.live.packed.zone.For(p.client).With(rec, keepOrder).WithDatacenters(rec.datacenters)
 	name := z.Parse(p.name)
-	if !p.worthTrying(name, cmp.Or(name.Datacenter, z.Home()), nameError) && !z.Owns(p.s.fast.noWait, name) {
+	if !p.worthTrying(name, cmp.Or(name.Datacenter, z.Home()), nameError) && !z.Owns(ctx, name) {
 		return nil, none, false
 	}
-	a := z.AnswerTo(p.s.fast.noWait, name, p.q.Type, p.client)
+	a := z.AnswerTo(ctx, name, p.q.Type, p.client)
 	if a.Err != nil {
 		// Store an empty, expired entry in place of the outdated answer. Otherwise the UDP reader would try to repack that answer
-		// on every failing query.
-		return nil, none, !rec.waited && !rec.unusable
+		// on every failing query. A first query gets no such entry, because clients could fill the table by inventing names.
+		return nil, none, !p.first && !rec.waited && !rec.unusable
 	}
 	if !a.Authoritative || !rec.complete(&a) || (a.Own == nil && !bounded(z, name, &a, rec)) || (a.Own != nil && !p.packable(a.Own)) {
 		return nil, none, false
@@ -149,7 +181,10 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 		rec.lasts = min(rec.lasts, a.Until.Sub(now), clockCheck)
 	}
 	p.byLocality = a.ByLocality
-	row := p.s.deps.Lookups.Allot(a.Hits[0])
+	row, ok := p.allot(a.Hits[0])
+	if !ok {
+		return nil, none, false
+	}
 	if row != 0 {
 		rec.lasts = min(rec.lasts, usage.RowLife)
 	}

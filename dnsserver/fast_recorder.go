@@ -18,20 +18,22 @@ import (
 // recorder is an authdns.Source that records which data an answer depends on.
 type recorder struct {
 	authdns.Source
-	f       *fast
-	own     string           // name of the local datacenter
-	listing *datacenterCache // cached list of datacenters; nil if missing or expired
+	f        *fast
+	own      string           // name of the local datacenter
+	listing  *datacenterCache // cached list of datacenters; nil if missing or expired
+	inReader bool             // see packer.inReader
 
-	mu       sync.Mutex // the zone may run lookups concurrently
-	seen     []pendingDependency
-	serials  []pendingDependency // serials of the DNS zones read; used if any zone change affects the answer
-	lasts    time.Duration       // shortest remaining lifetime of any lookup result
-	lookups  int                 // number of names looked up
-	nodes    int                 // number of node lookups
-	found    bool                // at least one lookup found a service, node or address
-	listed   bool                // the answer depends on the list of datacenters
-	waited   bool                // the lookup of a service has failed with view.ErrWouldWait
-	unusable bool                // do not pack: a non-service lookup would wait, or a dependency cannot be tracked
+	mu        sync.Mutex // the zone may run lookups concurrently
+	seen      []pendingDependency
+	serials   []pendingDependency // serials of the DNS zones read; used if any zone change affects the answer
+	lasts     time.Duration       // shortest remaining lifetime of any lookup result
+	lookups   int                 // number of names looked up
+	instances int                 // number of instances that the lookups have found
+	nodes     int                 // number of node lookups
+	found     bool                // at least one lookup found a service, node or address
+	listed    bool                // the answer depends on the list of datacenters
+	waited    bool                // the lookup of a service has failed with view.ErrWouldWait
+	unusable  bool                // do not pack: a non-service lookup would wait, or a dependency cannot be tracked
 }
 
 // pendingDependency is a dependency whose datacenter has no index in fast.datacenters yet. Indexes are assigned only when an answer
@@ -54,6 +56,9 @@ func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, vi
 	if catalog.EqualFold(dc, r.own) {
 		dc = ""
 	}
+	if r.inReader && dc != "" { // each lookup in a remote datacenter takes the lock of its mirror
+		return nil, view.State{}, r.giveUp()
+	}
 	d := pendingDependency{datacenter: dc}
 	d.Slot, d.Version = r.f.versions.Of(catalog.Fold(dc), uint8(s.Kind), s.Name)
 	before := r.f.source.Validity(dc)
@@ -74,7 +79,7 @@ func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, vi
 	}
 	if errors.Is(err, view.ErrWouldWait) {
 		// The answer is packed only if it does not depend on this lookup.
-		r.waited, r.unusable = true, r.unusable || s.Kind != view.KindService
+		r.waited, r.unusable = true, r.unusable || r.inReader || s.Kind != view.KindService
 		return v, st, err
 	}
 	r.lasts = min(r.lasts, after.Lasts(st, err))
@@ -84,15 +89,36 @@ func record[T any](r *recorder, dc string, s view.Subject, lookup func() (*T, vi
 	return v, st, err
 }
 
+// giveUp marks the answer as unpackable, and returns the error for the lookup that caused it.
+func (r *recorder) giveUp() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unusable = true
+	return view.ErrWouldWait
+}
+
+// sized returns the result of a lookup, or an error if the answer becomes too large for a UDP reader to pack.
+func (r *recorder) sized(s *view.Service, st view.State, err error) (*view.Service, view.State, error) {
+	if !r.inReader || s == nil {
+		return s, st, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.instances += len(s.Instances); r.instances > maxReaderInstances {
+		return nil, st, view.ErrWouldWait
+	}
+	return s, st, err
+}
+
 func (r *recorder) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
 	return record(r, dc, view.Subject{Kind: view.KindService, Name: catalog.Fold(name)}, func() (*view.Service, view.State, error) {
-		return r.Source.Service(ctx, dc, name)
+		return r.sized(r.Source.Service(ctx, dc, name))
 	})
 }
 
 func (r *recorder) Endpoints(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
 	return record(r, dc, view.EndpointsSubject(service), func() (*view.Service, view.State, error) {
-		return r.Source.Endpoints(ctx, dc, service)
+		return r.sized(r.Source.Endpoints(ctx, dc, service))
 	})
 }
 
@@ -119,7 +145,7 @@ func (r *recorder) Below(ctx context.Context, dc, name string) bool {
 	r.mu.Lock()
 	r.unusable = true
 	r.mu.Unlock()
-	return r.Source.Below(ctx, dc, name)
+	return !r.inReader && r.Source.Below(ctx, dc, name)
 }
 
 // datacenters returns the cached list of datacenters and records that the answer depends on it. It serves as

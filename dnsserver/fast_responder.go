@@ -18,29 +18,21 @@ const batch = udp.BatchSize
 
 // responder answers queries on the fast path, one batch at a time. It is used by one goroutine.
 type responder struct {
-	s        *Server
-	live     *live
-	now      time.Time
-	moment   moment
-	own      view.Validity // state of the local datacenter's view
-	queries  [batch]fastpath.Query
-	probes   [batch]fastpath.Probe
-	slots    [batch]int8 // index in probes, or -1 if the slow path must answer
-	reply    fastpath.Reply
-	tally    tally
-	scratch  []byte // copy of a query for the observer, as the answer overwrites it
-	repacked int    // number of answers repacked in this batch
-}
+	s       *Server
+	live    *live
+	now     time.Time
+	moment  moment
+	own     view.Validity // state of the local datacenter's view
+	queries [batch]fastpath.Query
+	probes  [batch]fastpath.Probe
+	slots   [batch]int8 // index in probes, or -1 if the slow path must answer
+	reply   fastpath.Reply
+	tally   tally
+	scratch []byte // copy of a query for the observer, as the answer overwrites it
 
-// A responder repacks changed answers inline, within these limits. Deferring to the slow path
-// would cost twice as much and make the client wait for another goroutine.
-const (
-	// maxRepacked limits the answers repacked per batch, since each delays the rest of the batch.
-	maxRepacked = 8
-	// maxRepackSize is the size in bytes of the largest answer to repack inline. Packing a large
-	// answer takes milliseconds.
-	maxRepackSize = 2048
-)
+	inReader    bool // the goroutine reads a UDP socket, so it must not wait for a lock
+	failedPacks int  // number of attempts to pack an answer that have failed in this batch
+}
 
 func newResponder(s *Server) *responder {
 	c := &responder{s: s}
@@ -52,7 +44,7 @@ func newResponder(s *Server) *responder {
 // every query in the batch has already arrived.
 func (c *responder) read(msgs [][]byte) {
 	c.live, c.now = c.s.live.Load(), time.Now()
-	c.repacked = 0
+	c.failedPacks = 0
 	if c.live.packed != nil {
 		c.moment.reset(c.s.fast, c.now)
 		c.own = c.moment.load(0)
@@ -108,8 +100,13 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	r.RA = c.s.recursor.Serves(from.addr)
 	r.TC = c.live.cfg.EnableTruncate || capped
 	e, localityBits := c.live.packed.forLocality(e, q, from)
+	first := e == nil
 	if e != nil && !c.moment.valid(e) {
 		e, localityBits = c.refresh(q, e, from)
+	}
+	absent := e == nil && c.lacks(q, from)
+	if first && !absent && c.packsFirst(q) {
+		e, localityBits = c.packInline(q, from, true)
 	}
 	var a fastpath.Answer
 	rcode := rcodeNameError
@@ -126,7 +123,7 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 		if a.Draws() {
 			r.Seed = c.seed(a, q, from)
 		}
-	case e == nil && c.lacks(q, from):
+	case absent:
 		r.Stale, r.Scope, r.Label = c.own.Stale, 0, fastpath.Label{}
 		if networks := c.live.zone.Networks(); networks.AnyAway() && q.SubnetBits() > 0 {
 			addr := fastClientOf(q, from)
@@ -221,24 +218,6 @@ func (c *responder) lacks(q *fastpath.Query, from client) bool {
 	}
 	// If the wildcard traffic policy "*" exists, its Everywhere option may fail a missing service over to other datacenters.
 	return ok && c.s.fast.source.Lacks(home, kind, label) && (node || c.s.fast.source.Lacks(home, kind, c.s.fast.defaults))
-}
-
-// refresh repacks an outdated answer from in-memory data and returns the new entry, as packedEntry does. The entry is nil if the
-// query must take the slow path instead.
-func (c *responder) refresh(q *fastpath.Query, old *fastpath.Entry, from client) (e *fastpath.Entry, localityBits int) {
-	if n := len(old.Answer()); n == 0 || n > maxRepackSize || c.lacks(q, from) {
-		return nil, 0
-	}
-	if _, outside := c.s.approved(q, from, &c.own, c.now); outside { // upstream servers now answer the name
-		return nil, 0
-	}
-	// An earlier query in the batch may have repacked the answer already.
-	if e, localityBits = c.s.packedEntry(c.live, q, from); e != nil || c.repacked == maxRepacked {
-		return e, localityBits
-	}
-	c.repacked++
-	c.s.repack(c.live, q, from, false)
-	return c.s.packedEntry(c.live, q, from)
 }
 
 // refuse writes a REFUSED reply for a client that has queried too many nonexistent names.

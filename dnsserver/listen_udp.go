@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// udpBuffer is the size of the pooled query and reply buffers. Larger replies are allocated
+	// udpBuffer is the size of the pooled reply buffers. Larger replies are allocated
 	// separately.
 	udpBuffer = udp.Buffer
 	// udpReadBuffer is the size of a socket's receive buffer. It has room for about 5,000 small
@@ -56,18 +56,15 @@ type udpQuery struct {
 	c     replyWriter
 	from  netip.AddrPort
 	local udp.LocalAddr
-	query *[]byte
-	n     int // length of the query in bytes
+	query []byte
 }
 
 // enqueueUDP queues a query for the slow path.
 func (s *Server) enqueueUDP(c replyWriter, from netip.AddrPort, local udp.LocalAddr, query []byte) {
-	b := s.bufs.Get().(*[]byte)
-	w := udpQuery{c, from, local, b, copy(*b, query)}
-	run, dropped, full := s.queue.Add(w, from.Addr())
-	if full {
-		s.count.dropped.Add(1)
-		s.bufs.Put(dropped.query)
+	w := udpQuery{c, from, local, bytes.Clone(query)} // thousands may wait, so a pooled buffer is too large
+	run, dropped := s.queue.Add(w, from.Addr(), len(query))
+	if dropped > 0 {
+		s.count.dropped.Add(uint64(dropped))
 	}
 	if run {
 		s.startWorker(w)
@@ -86,9 +83,8 @@ func (s *Server) startWorker(w udpQuery) {
 func (s *Server) answerUDP(w *udpQuery) {
 	release := s.queue.Acquire()
 	defer release()
-	if bytes.Equal((*w.query)[:w.n], s.probe.query) {
+	if bytes.Equal(w.query, s.probe.query) {
 		_ = w.c.Write(s.probe.query, &w.local, w.from) // Alive reports a failure
-		s.bufs.Put(w.query)
 		return
 	}
 	// A query that blocks on the network gives up its worker slot, so that it does not delay queries that are answered from memory.
@@ -108,14 +104,13 @@ func (s *Server) answerUDP(w *udpQuery) {
 	out := s.bufs.Get().(*[]byte)
 	from := client{addr: w.from.Addr().Unmap(), port: w.from.Port(), onWait: onWait}
 	from.program = s.machine.hasUDP(w.c, from.addr)
-	if resp := s.observe(s.respond, true, (*w.query)[:w.n], *out, from); len(resp) > 0 {
+	if resp := s.observe(s.respond, true, w.query, *out, from); len(resp) > 0 {
 		// A write error is ignored: the client retries.
 		_ = w.c.Write(resp, &w.local, w.from)
 	}
 	if left {
 		s.queue.Return()
 	}
-	s.bufs.Put(w.query)
 	s.bufs.Put(out)
 }
 

@@ -20,7 +20,9 @@ type reader struct {
 }
 
 func newReader(s *Server, sock *udp.Socket) *reader {
-	return &reader{s: s, sock: sock, responder: newResponder(s), Batch: udp.NewBatch(sock)}
+	c := newResponder(s)
+	c.inReader = true
+	return &reader{s: s, sock: sock, responder: c, Batch: udp.NewBatch(sock)}
 }
 
 // read reads and answers one batch.

@@ -63,14 +63,17 @@ func TestTCPNotStarved(t *testing.T) {
 	const most = 2
 	src, gate, entered := webSource(1), make(chan struct{}), make(chan struct{}, most)
 	var held atomic.Int32
-	src.fails = func(context.Context) (view.State, error) {
+	src.fails = func(ctx context.Context) (view.State, error) {
+		if view.IsNoWait(ctx) {
+			return view.State{}, view.ErrWouldWait
+		}
 		if held.Add(1) <= most {
 			entered <- struct{}{}
 			<-gate
 		}
 		return view.State{}, nil
 	}
-	s, addr := opened(t, src, func(c *Config) { c.Limits.UDPInFlight = most })
+	s, addr := opened(t, src, func(c *Config) { c.Limits.UDPInFlight, c.Limits.UDPBurst = most, 0 })
 	udp, err := net.Dial("udp", addr)
 	if err != nil {
 		t.Fatal(err)

@@ -35,7 +35,7 @@ func (s *Server) updated(old *live, own *view.Validity) *live {
 	if old.entry.checked.Load() == version {
 		return old
 	}
-	zones := s.deps.Source.Zones(s.fast.noWait)
+	zones := s.deps.Source.Zones(s.fast.noLock)
 	if zones.Unknown() {
 		return old
 	}

@@ -290,7 +290,7 @@ func TestFastMaxStale(t *testing.T) {
 		f.wantCourse(name, 5*time.Second, "10.2.0.1, 10.2.0.1 stale, SERVFAIL")
 		c, req := newResponder(f.s), pack(t, name, dns.TypeA)
 		c.read([][]byte{req})
-		if c.answer(0, req, client{addr: local}) != 0 || c.repacked != 0 {
+		if c.answer(0, req, client{addr: local}) != 0 || c.failedPacks != 0 {
 			t.Error("the reader tries to repack a name that fails")
 		}
 		f.all["dc2"].reach(true)

@@ -147,7 +147,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		notifies:   newNotifies(),
 		fast:       newFast(deps.Source, deps.Clock),
 		timers:     newTimers(deps.Metrics),
-		queue:      limit.NewQueue[udpQuery](cfg.Limits.UDPInFlight),
+		queue:      limit.NewQueue[udpQuery](cfg.Limits.UDPInFlight, cfg.Limits.UDPBurst),
 		tcpWaiting: make(chan struct{}, maxTCPWaiting),
 		conns:      map[net.Conn]struct{}{},
 	}

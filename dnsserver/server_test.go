@@ -348,7 +348,10 @@ func held(n int) (src *testSource, entered chan struct{}, free func()) {
 	src = webSource(1)
 	entered = make(chan struct{}, n)
 	gate := make(chan struct{})
-	src.fails = func(context.Context) (view.State, error) {
+	src.fails = func(ctx context.Context) (view.State, error) {
+		if view.IsNoWait(ctx) {
+			return view.State{}, view.ErrWouldWait
+		}
 		entered <- struct{}{}
 		<-gate
 		return view.State{}, nil
@@ -360,7 +363,7 @@ func held(n int) (src *testSource, entered chan struct{}, free func()) {
 // that a closing server answers those in progress.
 func TestDropAndDrain(t *testing.T) {
 	src, entered, free := held(2)
-	s := newServer(t, src, func(c *Config) { c.Limits.UDPInFlight = 1 })
+	s := newServer(t, src, func(c *Config) { c.Limits.UDPInFlight, c.Limits.UDPBurst = 1, 0 })
 	if err := s.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -420,6 +423,9 @@ func TestCloseByForce(t *testing.T) {
 	src := webSource(1)
 	entered := make(chan struct{}, 1)
 	src.fails = func(ctx context.Context) (view.State, error) {
+		if view.IsNoWait(ctx) {
+			return view.State{}, view.ErrWouldWait
+		}
 		entered <- struct{}{}
 		<-ctx.Done()
 		return view.State{}, context.Cause(ctx)

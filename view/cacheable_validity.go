@@ -99,3 +99,11 @@ func NoWait() context.Context {
 
 // IsNoWait reports whether ctx is derived from NoWait.
 func IsNoWait(ctx context.Context) bool { return ctx.Value(noWaitKey{}) != nil }
+
+type noLockKey struct{}
+
+// NoLock is like NoWait, for a goroutine that other queries wait for. With it, a lookup in the mirror of the local datacenter also
+// returns ErrWouldWait if it would have to wait for the mirror's lock, or to subscribe to the name.
+func NoLock() context.Context { return context.WithValue(NoWait(), noLockKey{}, true) }
+
+func isNoLock(ctx context.Context) bool { return ctx.Value(noLockKey{}) != nil }

@@ -133,7 +133,11 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 			"%.100q is not a valid name of a service or node: it must have 1 to %d bytes", s.String(), maxName)
 	}
 	hash := s.hash()
-	m.mu.Lock()
+	if !isNoLock(ctx) {
+		m.mu.Lock()
+	} else if !m.mu.TryLock() {
+		return nil, ErrWouldWait
+	}
 	defer m.mu.Unlock()
 	if ctx.Err() != nil && !IsNoWait(ctx) { // the caller will not wait, so use any cached value
 		if e := m.entries.bySubject[s]; e != nil && e.value.Load() != nil {
@@ -174,6 +178,9 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 // fetch subscribes to a name and waits up to MirrorConfig.Wait for an answer. mu is
 // held.
 func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
+	if isNoLock(ctx) {
+		return nil, ErrWouldWait
+	}
 	e, err := m.entries.want(s)
 	if err != nil {
 		return nil, err

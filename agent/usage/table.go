@@ -127,6 +127,18 @@ func (t *Table) Allot(hit lookups.Hit) Row {
 	return t.allot(hit, stampOf(time.Now()))
 }
 
+// TryAllot is like Allot, but reports false instead of waiting for the lock, which is held while the table is copied.
+func (t *Table) TryAllot(hit lookups.Hit) (Row, bool) {
+	if t == nil || hit == (lookups.Hit{}) {
+		return 0, true
+	}
+	if !t.mu.TryLock() {
+		return 0, false
+	}
+	defer t.mu.Unlock()
+	return t.allot(hit, stampOf(time.Now())), true
+}
+
 func (t *Table) allot(hit lookups.Hit, now stamp) Row {
 	n, known := t.rows[hit.Key]
 	switch {

@@ -17,7 +17,8 @@
 //
 // These queries use the slow path, which takes several times as long:
 //
-//   - the first one for a name, and the first one after a large answer has changed
+//   - the first one for a name, except over UDP for the plain name of a node or small service that is in memory
+//   - the first one after a large answer has changed, and over UDP also after an answer from a remote datacenter has changed
 //   - one query a second among those that need the list of datacenters
 //   - queries with EDNS options other than a cookie and a client subnet
 //   - SVCB, HTTPS and DNS-SD answers to queries with upper case letters

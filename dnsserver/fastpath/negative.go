@@ -111,6 +111,12 @@ func (n *Negative) Split(q *Query) (label []byte, node, ok bool) {
 	return label, false, true
 }
 
+// IsPlain reports whether q asks for a service or node by its name alone, without a tag or a protocol.
+func (n *Negative) IsPlain(q *Query) bool {
+	name := q.Name()
+	return n.find(name[1+int(name[0]):]) >= 0 && name[1] != '_'
+}
+
 func (n *Negative) find(rest []byte) int {
 	for i := range n.suffixes {
 		if bytes.Equal(n.suffixes[i].name, rest) {

@@ -90,11 +90,36 @@ func (t *Table) Put(key, answer []byte, m Validity, valid func(*Entry) bool) err
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	slots := *t.slots.Load()
-	if 2*(t.used+1) > len(slots) || t.bytes+int(e.size) > t.cfg.Bytes {
+	if t.isFull(slots, e) {
 		slots = t.rebuild(valid)
 	}
 	t.store(slots, e)
 	return nil
+}
+
+// maxQuickRebuild is the number of slots up to which a rebuild takes less than a millisecond.
+const maxQuickRebuild = 1 << 13
+
+// TryPut is like Put, but stores nothing if it would have to wait for another writer, or to rebuild a large table.
+func (t *Table) TryPut(key, answer []byte, m Validity, valid func(*Entry) bool) {
+	e, err := newEntry(maphash.Bytes(t.seed, key), key, answer, m)
+	if err != nil || !t.mu.TryLock() {
+		return
+	}
+	defer t.mu.Unlock()
+	slots := *t.slots.Load()
+	if t.isFull(slots, e) {
+		if len(slots) > maxQuickRebuild {
+			return
+		}
+		slots = t.rebuild(valid)
+	}
+	t.store(slots, e)
+}
+
+// isFull reports whether the table must be rebuilt before it takes e. The caller holds t.mu.
+func (t *Table) isFull(slots []atomic.Pointer[Entry], e *Entry) bool {
+	return 2*(t.used+1) > len(slots) || t.bytes+int(e.size) > t.cfg.Bytes
 }
 
 // store puts an entry into its slot. The caller holds t.mu.

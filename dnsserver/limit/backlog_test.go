@@ -8,7 +8,7 @@ import (
 )
 
 func TestBusyClientDropsItsOwnQueries(t *testing.T) {
-	b := newBacklog[int](8)
+	b := newBacklog[int]()
 	busy := netip.MustParseAddr("10.0.0.1")
 	quiet := busy
 	for uint8(maphash.Comparable(b.seed, quiet)) == uint8(maphash.Comparable(b.seed, busy)) {
@@ -17,17 +17,17 @@ func TestBusyClientDropsItsOwnQueries(t *testing.T) {
 	var dropped, left []int
 	for i := range 12 {
 		from := busy
-		if i == 0 || i == 2 {
+		if i == 2 || i == 11 {
 			from = quiet
 		}
-		if v, full := b.push(i, from); full {
-			dropped = append(dropped, v)
+		if b.push(i, from, 1); b.len() > 8 {
+			dropped = append(dropped, b.drop())
 		}
 	}
 	for b.len() > 0 {
 		left = append(left, b.pop())
 	}
-	if !slices.Equal(dropped, []int{1, 3, 4, 5}) || !slices.Equal(left, []int{0, 2, 6, 7, 8, 9, 10, 11}) || b.clients != 0 {
-		t.Errorf("dropped %v and kept %v; %d clients are left", dropped, left, b.clients)
+	if !slices.Equal(dropped, []int{0, 1, 3, 4}) || !slices.Equal(left, []int{5, 2, 6, 11, 7, 8, 9, 10}) || len(b.turns) != 0 {
+		t.Errorf("dropped %v and kept %v; %d clients are left", dropped, left, len(b.turns))
 	}
 }

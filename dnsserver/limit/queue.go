@@ -3,12 +3,18 @@ package limit
 import (
 	"net/netip"
 	"sync"
+	"time"
 )
 
-// Queue distributes work to a limited number of goroutines. When all are busy, elements wait in a backlog whose capacity equals
-// that limit. A full backlog drops an old element, because the clients of old elements time out first.
+// Queue distributes work to a limited number of goroutines. When all are busy, elements wait in a backlog.
+//
+// The backlog tells a burst from a flood by its duration. A burst, such as a full socket that is read at once, may fill the backlog
+// up to the burst limit, because the workers will catch up. If the backlog is still not empty burstTime after it outgrew the number
+// of workers, they will not. The backlog then shrinks to that number until it is empty, so that new elements wait only briefly.
+// It drops old elements, because their clients time out first.
 type Queue[T any] struct {
 	most    int
+	burst   int
 	handoff chan T // hands elements directly to idle goroutines
 	cpus    *semaphore
 
@@ -18,15 +24,24 @@ type Queue[T any] struct {
 	idle    int         // how many of the running goroutines are waiting for work
 	away    int         // how many of the running goroutines are exempt from the limit because they called Leave
 	backlog *backlog[T] // allocated when first needed
+	crowded time.Time   // when the backlog outgrew most; zero if it has been empty since
 }
+
+const (
+	// burstTime is the shortest timeout of common resolvers. An element that waits longer is useless to its client.
+	burstTime = time.Second
+	// burstBytes limits the size of a burst's elements together.
+	burstBytes = 4 << 20
+)
 
 // maxIdle is how many idle goroutines are kept for reuse. Reuse avoids growing a new stack, which would take a fifth of the time
 // spent on a query. The limit is high because goroutines that wait for upstream servers become idle in bursts.
 const maxIdle = 128
 
-// NewQueue returns a Queue limited to the given number of worker goroutines.
-func NewQueue[T any](most int) *Queue[T] {
-	return &Queue[T]{most: most, handoff: make(chan T, maxIdle), cpus: newSemaphore()}
+// NewQueue returns a Queue limited to the given number of worker goroutines. As many elements can wait, or up to burst
+// elements for a short time.
+func NewQueue[T any](most, burst int) *Queue[T] {
+	return &Queue[T]{most: most, burst: burst, handoff: make(chan T, maxIdle), cpus: newSemaphore()}
 }
 
 // Close stops the idle goroutines. Elements added later are still processed.
@@ -41,25 +56,46 @@ func (q *Queue[T]) Close() {
 	}
 }
 
-// Add submits v for processing. If run is true, the caller must start a goroutine that processes
-// v and then calls Next. If full is true, an element was evicted and is returned.
-func (q *Queue[T]) Add(v T, from netip.Addr) (run bool, dropped T, full bool) {
+// Add submits v, which takes size bytes, for processing. If run is true, the caller must start a goroutine that processes v and
+// then calls Next. dropped is the number of waiting elements that were evicted.
+func (q *Queue[T]) Add(v T, from netip.Addr, size int) (run bool, dropped int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.idle > 0 {
 		q.idle--
 		q.handoff <- v // the channel has room for all idle goroutines
-		return false, dropped, false
+		return false, 0
 	}
 	if q.running-q.away < q.most {
 		q.running++
-		return true, dropped, false
+		return true, 0
 	}
 	if q.backlog == nil {
-		q.backlog = newBacklog[T](q.most)
+		q.backlog = newBacklog[T]()
 	}
-	dropped, full = q.backlog.push(v, from)
-	return false, dropped, full
+	if q.backlog.len() == 0 {
+		q.crowded = time.Time{}
+	}
+	q.backlog.push(v, from, size)
+	return false, q.trim()
+}
+
+// trim drops the elements for which the backlog has no room, and returns their number. The caller holds q.mu.
+func (q *Queue[T]) trim() (dropped int) {
+	b := q.backlog
+	if b.len() <= q.most {
+		return 0
+	}
+	now := time.Now()
+	if q.crowded.IsZero() {
+		q.crowded = now
+	}
+	flood := now.Sub(q.crowded) > burstTime
+	for b.len() > q.most && (flood || b.len() > q.burst || b.bytes > burstBytes) {
+		b.drop()
+		dropped++
+	}
+	return dropped
 }
 
 // Acquire waits for a CPU slot and returns the function that releases it. Call release when the
