@@ -1,0 +1,67 @@
+//go:build linux
+
+package main
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+)
+
+func TestJudge(t *testing.T) {
+	const ms = time.Millisecond
+	usual := setting{ratio: 3}
+	with := func(id streamID, t tally) (s sample) {
+		s.dns[id] = t
+		return s
+	}
+	slowedNSD := sample{dns: tallies{atNSD: {P99: 10 * ms}, atServer: {P99: 20 * ms}}}
+	for _, c := range []struct {
+		name           string
+		setting        setting
+		load           load
+		rounds         []sample
+		before         *sample
+		faults, misses int
+	}{
+		{name: "NSD counts as 4 ms", setting: usual, rounds: []sample{with(atServer, tally{P99: 12 * ms})}},
+		{name: "above the ratio", setting: usual, rounds: []sample{with(atClient, tally{P99: 13 * ms})}, misses: 1},
+		{name: "one slow round", setting: usual, rounds: []sample{with(atServer, tally{P99: 50 * ms}), {}, {}}},
+		{name: "a loss in one round", setting: usual, rounds: []sample{with(atServer, tally{Lost: 1}), {}, {}}, faults: 1},
+		{name: "a late answer in one round", setting: usual, rounds: []sample{with(atServer, tally{Late: 1}), {}, {}}, misses: 1},
+		{name: "an election in one round", setting: usual, rounds: []sample{{elections: 1}, {}, {}}, faults: 1},
+		{name: "NSD without a former binary", setting: usual, rounds: []sample{slowedNSD}},
+		{name: "NSD beside the former binary", setting: usual, rounds: []sample{slowedNSD}, before: &sample{}, misses: 1},
+		{name: "a setting without a ratio", rounds: []sample{with(atServer, tally{P99: 50 * ms})}},
+		{name: "a load without a ratio", setting: usual, load: load{noRatio: true}, rounds: []sample{with(atServer, tally{P99: 50 * ms})}},
+		{name: "the former client agent", setting: setting{formerClient: true}, rounds: []sample{with(atClient, tally{Lost: 1})}},
+		{name: "as many failed requests", rounds: []sample{{failed: 2}}, before: &sample{failed: 2, elections: 1}},
+		{name: "more failed requests", rounds: []sample{{failed: 3}}, before: &sample{failed: 2}, misses: 1},
+	} {
+		got := judge(c.setting, c.load, summarize(c.rounds), c.before)
+		if len(got.faults) != c.faults || len(got.misses) != c.misses {
+			t.Errorf("%s: judge gives %+v, want %d faults and %d misses", c.name, got, c.faults, c.misses)
+		}
+	}
+}
+
+func TestIsRight(t *testing.T) {
+	for _, c := range []struct {
+		nodes, mayLack []int // service 0 is on the nodes 0, 1 and 1000
+		want           bool
+	}{
+		{nodes: []int{1000, 0, 1}, want: true},
+		{nodes: []int{0, 1000}, mayLack: []int{1}, want: true},
+		{nodes: []int{0, 1000}},
+		{nodes: []int{0, 1, 2, 1000}},
+		{nodes: []int{0, 0, 1000}, mayLack: []int{1}},
+	} {
+		var addresses []netip.Addr
+		for _, node := range c.nodes {
+			addresses = append(addresses, nodeAddress(node))
+		}
+		if got := (answer{addresses: addresses}).isRight(0, c.mayLack); got != c.want {
+			t.Errorf("isRight(0, %v) for the nodes %v is %t, want %t", c.mayLack, c.nodes, got, c.want)
+		}
+	}
+}
