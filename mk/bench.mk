@@ -12,7 +12,7 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 bench-table: build ### measure the table of docs/internals/performance.md again (root; half an hour; ONLY='dns mesh')
 	@GO=$(GO) scripts/bench-table.sh $(BINARY) $(BUILD)/bench-table
 
-bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS, FORMER)
+bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS, FORMER, SETTINGS, LOADS)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 
 bench-proxies: build ### measure what proxies cost on port 8500 and on the steered port, and DNS meanwhile (root for installing NSD; SERVICES, SECONDS_EACH)

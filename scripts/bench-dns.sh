@@ -7,7 +7,8 @@
 #
 #   scripts/bench-dns.sh BINARY     SECONDS_EACH, ROUNDS, NAMES (0 = not the large
 #                                   catalog) and PARTS (records, resolver, steering, one, latency, cluster, busy, proxies) in the
-#                                   environment; FORMER is a binary that the part busy measures too
+#                                   environment; FORMER is a binary that the parts latency and busy measure too;
+#                                   bench-dns/busy.sh lists the further variables of that part
 set -euo pipefail
 
 binary=$(readlink -f "$1")
@@ -39,6 +40,8 @@ gcc -O2 -o "$dir/echo" "$here/bench-dns/echo.c"
 
 "$dir/echo" $echo & pids+=($!); echopid=$!
 
+fail() { echo "bench-dns: $*" >&2; exit 1; }
+goal() { awk -v a="$1" -v b="$2" -v most="$3" 'BEGIN { printf "%.2f (goal %s: %s)", a / b, most, (a <= most * b ? "met" : "missed") }'; }
 row() { # what, port, type, name, count, pid...
 	local what=$1 port=$2
 	shift 2

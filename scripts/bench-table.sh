@@ -12,7 +12,7 @@ bench() { "$go" test -run '^$' -bench "$2" -benchtime "$3" "$1"; }
 measure() {
 	case $1 in
 	dns) PARTS='records resolver steering one latency cluster' scripts/bench-dns.sh "$binary" ;;
-	busy) PARTS=busy SECONDS_EACH=4 scripts/bench-dns.sh "$binary" ;;
+	busy) PARTS=busy SECONDS_EACH=2 SETTINGS=two-cores scripts/bench-dns.sh "$binary" ;;
 	http) bench ./test/bench 'HTTP$|Reads$|Register$|Scale$|Watchers$|MillionKeys$' 1x ;;
 	writes) bench ./store KeyWrites 10240x ;;
 	checks) bench ./checks Probe 1s ;;
@@ -37,10 +37,9 @@ figure() {
 median() { figure dns "^\Q$1\E +\K[\d.]+(?= of)"; }
 metric() { figure "${2:-http}" "[\d.]+(?= \Q$1\E(\s|$))" "${3:-1}"; }
 beside() { echo "$(median "$1: consul") µs | $2: $(median "$1: $2") µs"; }
-busy() {
-	local ours='\K\d+' nsd='.*?NSD \K\d+'
-	echo "$(figure busy "^busy server, $1: $ours"); $(figure busy "^busy client, $1: $ours") µs |" \
-		"NSD: $(figure busy "^busy server, $1: $nsd"); $(figure busy "^busy client, $1: $nsd") µs"
+busy() { # load: the p99 at the server, at the client agent and at NSD, which begin the first three groups of columns
+	local row="^two-cores +$1 +current " group='\|[^|]*' p99='\| +\K[\d.]+'
+	echo "$(figure busy "$row$p99"); $(figure busy "$row$group$p99") ms | NSD: $(figure busy "$row$group$group$p99") ms"
 }
 mesh() { echo "$(figure mesh "$1[^|]*\| \K\d+") $2 | HAProxy: $(figure mesh "$1[^|]*\| \d+ \| \K\d+") $2"; }
 agents() { echo "$(figure agents "$1" 1)${2:-}; $(figure agents "$1" 2)${2:-}"; }
@@ -65,12 +64,18 @@ tee "$dir/table.md" <<TABLE
 | **DNS: other costs** | | |
 | memory for a cached outside name | $(median 'memory: consul') bytes | unbound: $(median 'memory: unbound') bytes |
 | 99th percentile of latency at a server; at a client agent | $(median 'at a server'); $(median 'at a client') µs | echo: $(median echo) µs |
+| queries lost meanwhile | $(figure dns '^overload at a server: lost \K\d+'); $(figure dns '^overload at a client: lost \K\d+') | |
 | import of 100,000 records | $(figure dns '100000 records took \K\d+') ms | |
 | one of them changes, until a client agent answers it | $(figure dns 'large zone.*answered after \K\S+') | |
 | **DNS: 99th percentile at a busy server; at its client agent** | | |
 | idle | $(busy idle) |
 | 150 changes a second | $(busy changes) |
-| listings of all services and nodes | $(busy listings) |
+| 200 clients list all checks | $(busy list200) |
+| 64 blocking queries watch that list | $(busy watch64) |
+| 200 clients list all services and nodes | $(busy catalog200) |
+| 64 clients list all checks through the client agent | $(busy relay64) |
+| 2,000 blocking queries wake | $(busy wake2000) |
+| 1,000 HTTPS clients reconnect | $(busy https1000) |
 | snapshots | $(busy snapshots) |
 | drains of single nodes | $(busy drains) |
 | **HTTP API and storage** | | |

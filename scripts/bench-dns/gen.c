@@ -199,7 +199,7 @@ static int ascending(const void *a, const void *b) {
 	return (x > y) - (x < y);
 }
 
-// pace asks at a rate whatever comes back, and prints the times of the answers.
+// pace asks at a rate whatever comes back, and prints the times of the answers. Lost queries are only counted.
 static void pace(double rate) {
 	struct pollfd fds[SOCKETS];
 	for (int s = 0; s < SOCKETS; s++)
@@ -232,12 +232,11 @@ static void pace(double rate) {
 		}
 	}
 	lost = asks - answers;
-	for (long i = answers; i < asks; i++)
-		took[i] = now() - begin; // a lost answer counts as slower than all others
-	qsort(took, asks, sizeof *took, ascending);
-	if (answers > 0)
-		printf("p50 %.0f p90 %.0f p99 %.0f max %.0f us | ", took[asks / 2] * 1e6, took[asks * 9 / 10] * 1e6, took[asks * 99 / 100] * 1e6,
-		       took[asks - 1] * 1e6);
+	long timed = answers < room ? answers : room;
+	qsort(took, timed, sizeof *took, ascending);
+	if (timed > 0)
+		printf("p50 %.0f p90 %.0f p99 %.0f max %.0f us | ", took[timed / 2] * 1e6, took[timed * 9 / 10] * 1e6, took[timed * 99 / 100] * 1e6,
+		       took[timed - 1] * 1e6);
 }
 
 // pipeline keeps connections full of questions.

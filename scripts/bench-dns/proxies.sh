@@ -16,7 +16,7 @@ start_cluster() {
 	until_true 60 voters 21
 	cli 21 acl policy create -name=proxy -rules='service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }' >/dev/null
 	cli 21 acl token create -policy-name=proxy -secret=$READER_TOKEN >/dev/null
-	busy -services "$many" fill
+	load -services "$many" fill
 	for n in "${clients[@]}"; do launch "a$n" "$n" -retry-join=$net.21 -hcl "$acl" -hcl "$steered"; done
 	for n in "${clients[@]}"; do until_true 60 voters "$n"; done
 }
@@ -38,7 +38,7 @@ latency() {
 under() { # port of the readers or "none", command that measures; sets delivered
 	local n readers=()
 	[ "$1" = none ] || for n in "${clients[@]}"; do readers+=("$net.$n:$1"); done
-	{ read -r _ && "$2" && read -r delivered; } < <(busy -services "$many" proxies "${readers[@]}") || fail "the load has failed (readers: $1)"
+	{ read -r _ && "$2" && read -r delivered; } < <(load -services "$many" proxies "${readers[@]}") || fail "the load has failed (readers: $1)"
 }
 report() { printf '%-18s servers %6s, client agents %6s, machine %2s %% busy; %s\n' "$1" "$at_servers" "$at_clients" "$machine" "$2"; }
 
@@ -54,7 +54,7 @@ crowd() { # client agent, number of tokens, "equal" or "different" rights; sets 
 		began=$(date +%s%N) used=$(cpu "$agent")
 		read -r served || fail "the readers have failed"
 		share=$((($(cpu "$agent") - used) * 100 / ($(date +%s%N) - began))) grown=$(($(mib "$agent" VmHWM) - one))
-	} < <(busy -services "$many" -agent "$net.$agent" crowd "$2" "$3")
+	} < <(load -services "$many" -agent "$net.$agent" crowd "$2" "$3")
 	p99 crowd >/dev/null || fail "the agent has lost an answer or given a wrong one"
 	slowest=$(($(cut -d' ' -f8 "$dir/crowd.line") / 1000))
 	echo "$2 readers of the list with $3 rights: $served; $share % of a core, $grown MiB more than one reader, slowest DNS answer $slowest ms"
