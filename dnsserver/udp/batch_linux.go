@@ -5,6 +5,7 @@ package udp
 import (
 	"net/netip"
 	"syscall"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -23,6 +24,8 @@ type Batch struct {
 	ready   int // number of replies
 	sent    int
 
+	arrivals arrivals
+
 	waited bool // Read had to wait
 	errno  syscall.Errno
 
@@ -38,7 +41,7 @@ type message struct {
 
 // NewBatch allocates the buffers for batched reads and writes on s.
 func NewBatch(s *Socket) *Batch {
-	b := &Batch{s: s}
+	b := &Batch{s: s, arrivals: newArrivals()}
 	b.receiving, b.sending = b.receive, b.send
 	mem := make([]byte, BatchSize*Buffer)
 	for i := range BatchSize {
@@ -57,7 +60,7 @@ func NewBatch(s *Socket) *Batch {
 }
 
 // Read refills the batch with pending datagrams, blocking until there is at least one. It
-// reports whether it had to wait.
+// reports whether it had to wait. Datagrams may remain pending even if the batch is not full.
 func (b *Batch) Read() (waited bool, err error) {
 	b.n, b.ready, b.errno, b.waited = 0, 0, 0, false
 	if b.s.isAdapted() {
@@ -87,26 +90,56 @@ func (b *Batch) readOne() error {
 	n, from, err := b.s.c.ReadFromUDPAddrPort(b.bufs[0])
 	if err == nil {
 		b.n, b.in[0].n, b.peers[0].name = 1, uint32(n), sockaddr(from)
+		b.arrivals.first = time.Since(b.arrivals.base)
 	}
 	return err
 }
 
-// receive reads the pending datagrams and reports false if there are none. RawSyscall6 is safe
-// here because the call never blocks.
+// receive reads the pending datagrams and notes when they arrived (see arrivals). It reports false if there are none.
 func (b *Batch) receive(fd uintptr) (done bool) {
+	a := &b.arrivals
+	now := time.Since(a.base)
+	stamps, most := a.wantsStamp(now), BatchSize
+	if stamps {
+		most = 1
+	}
+	switch errno := b.fill(fd, most); {
+	case errno == syscall.EAGAIN:
+		a.empty, b.waited = now, true
+		return false
+	case errno != 0:
+		b.errno = errno
+		return true
+	case stamps:
+		a.first = a.stamp(fd)
+		a.last = a.first
+		if now-a.first > shortWait {
+			most = BatchSize
+			if b.fill(fd, most) == 0 {
+				a.last = max(a.first, a.stamp(fd))
+			}
+		}
+		a.stamped, a.wait = now, max(now-a.last, 0)
+	default:
+		a.first = max(now-a.wait, a.empty)
+		a.last = a.first
+	}
+	if b.n < most {
+		a.empty = now
+	}
+	return true
+}
+
+// fill adds pending datagrams until the batch has most of them. RawSyscall6 is safe here because the call never blocks.
+func (b *Batch) fill(fd uintptr, most int) syscall.Errno {
 	for {
-		n, _, errno := syscall.RawSyscall6(unix.SYS_RECVMMSG, fd, uintptr(unsafe.Pointer(&b.in[0])), BatchSize, unix.MSG_DONTWAIT, 0, 0)
-		switch errno {
-		case 0:
-			b.n = int(n)
-			return true
-		case syscall.EAGAIN:
-			b.waited = true
-			return false
-		case syscall.EINTR:
-		default:
-			b.errno = errno
-			return true
+		n, _, errno := syscall.RawSyscall6(unix.SYS_RECVMMSG, fd,
+			uintptr(unsafe.Pointer(&b.in[b.n])), uintptr(most-b.n), unix.MSG_DONTWAIT, 0, 0)
+		if errno == 0 {
+			b.n += int(n)
+		}
+		if errno != syscall.EINTR {
+			return errno
 		}
 	}
 }

@@ -36,6 +36,8 @@ type Socket struct {
 	base     time.Time
 	deadline atomic.Int64 // read deadline in nanoseconds since base; 0 means none
 
+	drops drops
+
 	// Scratch arguments for ppoll, used only by the goroutine running the Batch.
 	fds     [2]unix.PollFd
 	timeout unix.Timespec
@@ -83,6 +85,8 @@ func (s *Socket) setup(fd int, unpolled bool) (err error) {
 		return err
 	}
 	s.v6 = family == unix.AF_INET6
+	s.drops.kernel, _ = kernelDrops(uintptr(fd)) // without SO_MEMINFO, Drops stays 0
+	_, _ = lastStamp(uintptr(fd))                // turns the stamps on
 	// Without PKTINFO, a wildcard socket might reply from a different address than the query was
 	// sent to, and the client would ignore the reply.
 	switch {

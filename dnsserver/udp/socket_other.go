@@ -30,6 +30,9 @@ func (s *Socket) SetReadDeadline(t time.Time) error { return s.c.SetReadDeadline
 
 func (s *Socket) Close() error { return s.c.Close() }
 
+// Drops returns 0, because only Linux counts the dropped datagrams of a socket.
+func (s *Socket) Drops() uint64 { return 0 }
+
 // Batch reads one datagram at a time, which every system supports.
 type Batch struct {
 	s    *Socket
@@ -37,7 +40,8 @@ type Batch struct {
 	n    int // length of the datagram
 	some int // number of datagrams: 0 or 1
 	from netip.AddrPort
-	out  int // length of the reply; 0 means none
+	at   time.Time // when the datagram was read
+	out  int       // length of the reply; 0 means none
 }
 
 func NewBatch(s *Socket) *Batch { return &Batch{s: s} }
@@ -48,7 +52,7 @@ func (b *Batch) Read() (waited bool, err error) {
 	if b.n, b.from, err = b.s.c.ReadFromUDPAddrPort(b.buf[:]); err != nil {
 		return true, err
 	}
-	b.some = 1
+	b.some, b.at = 1, time.Now()
 	return true, nil
 }
 
@@ -62,6 +66,9 @@ func (b *Batch) Buffer(int) []byte { return b.buf[:] }
 
 // From returns the sender of the datagram.
 func (b *Batch) From(int) netip.AddrPort { return b.from }
+
+// Arrival returns when the datagram was read. Its wait in the socket is not known on this platform.
+func (b *Batch) Arrival(int) time.Time { return b.at }
 
 // LocalAddr returns the zero LocalAddr, since destinations are not tracked on this platform.
 func (b *Batch) LocalAddr(int) LocalAddr { return LocalAddr{} }

@@ -131,13 +131,14 @@ func rest(t *testing.T, unpolled bool) {
 		}
 	}
 	b := udp.NewBatch(s)
-	for _, want := range []int{udp.BatchSize, 3} {
-		waited, err := b.Read()
-		if err != nil || waited || b.Len() != want {
-			t.Fatalf("%d datagrams, waited %v: %v", b.Len(), waited, err)
+	for read := 0; read < udp.BatchSize+3; read += b.Len() {
+		if waited, err := b.Read(); err != nil || waited {
+			t.Fatalf("after %d datagrams, waited %v: %v", read, waited, err)
 		}
-		if n, m := len(b.Query(0)), len(b.Query(want-1)); n != 1 || (want == udp.BatchSize && m != udp.Buffer) {
-			t.Errorf("%d and %d bytes", n, m)
+		for i := range b.Len() {
+			if got, want := len(b.Query(i)), cmp.Or((read+i)%4/3*udp.Buffer, 1); got != want {
+				t.Errorf("datagram %d has %d bytes, want %d", read+i, got, want)
+			}
 		}
 	}
 	b.Flush() // nothing
