@@ -273,6 +273,9 @@ func (s *Server) answerFast(req, out []byte, from client) (resp []byte) {
 	if n == 0 {
 		return nil
 	}
+	if s.timers.on {
+		s.timers.fast.ObserveN(time.Since(from.arrivalOr(c.now)), 1)
+	}
 	return out[:max(n, 0)]
 }
 

@@ -106,9 +106,7 @@ func (t *tally) flush(s *Server, began time.Time, n int) {
 		s.count.steered.add(l.Label, uint64(l.n))
 	}
 	if s.timers.on {
-		took := time.Since(began)
-		each := took / time.Duration(n)
-		s.timers.fast.ObserveN(took, int(t.total))
+		each := time.Since(began) / time.Duration(n)
 		for i, k := range t.types {
 			s.timers.byIndex[i].ObserveN(each, int(k))
 		}

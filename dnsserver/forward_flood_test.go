@@ -80,7 +80,8 @@ func TestFloodOfSilentNames(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := behindResolver(t)
 			send := func(in inbox, client, name string) {
-				s.enqueueUDP(in, netip.MustParseAddrPort(client), udp.LocalAddr{}, frame(t, question(name, dns.TypeA))[lengthLen:])
+				query := frame(t, question(name, dns.TypeA))[lengthLen:]
+				s.enqueueUDP(in, netip.MustParseAddrPort(client), udp.LocalAddr{}, query, time.Now())
 			}
 			in, before := make(inbox, 1), runtime.NumGoroutine()
 			shares := s.live.Load().cfg.Recursion.Shares
@@ -102,7 +103,7 @@ func TestFloodOfSilentNames(t *testing.T) {
 				}
 			}
 			time.Sleep(time.Minute)
-			if st := s.Stats(); st.Dropped != 0 || st.Recursion.InFlight != 0 || s.queue.Active() != 0 {
+			if st := s.Stats(); st.Dropped != 0 || st.Late != 0 || st.Recursion.InFlight != 0 || s.queue.Active() != 0 {
 				t.Errorf("%d queries are left; %+v", s.queue.Active(), st)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/udp"
 )
 
@@ -53,15 +54,16 @@ type replyWriter interface {
 
 // udpQuery is a query for the slow path.
 type udpQuery struct {
-	c     replyWriter
-	from  netip.AddrPort
-	local udp.LocalAddr
-	query []byte
+	c       replyWriter
+	from    netip.AddrPort
+	local   udp.LocalAddr
+	query   []byte
+	arrival time.Time
 }
 
 // enqueueUDP queues a query for the slow path.
-func (s *Server) enqueueUDP(c replyWriter, from netip.AddrPort, local udp.LocalAddr, query []byte) {
-	w := udpQuery{c, from, local, bytes.Clone(query)} // thousands may wait, so a pooled buffer is too large
+func (s *Server) enqueueUDP(c replyWriter, from netip.AddrPort, local udp.LocalAddr, query []byte, arrival time.Time) {
+	w := udpQuery{c, from, local, bytes.Clone(query), arrival} // thousands may wait, so a pooled buffer is too large
 	run, dropped := s.queue.Add(w, from.Addr(), len(query))
 	if dropped > 0 {
 		s.count.dropped.Add(uint64(dropped))
@@ -102,9 +104,14 @@ func (s *Server) answerUDP(w *udpQuery) {
 		}
 	}
 	out := s.bufs.Get().(*[]byte)
-	from := client{addr: w.from.Addr().Unmap(), port: w.from.Port(), onWait: onWait}
+	from := client{addr: w.from.Addr().Unmap(), port: w.from.Port(), arrival: w.arrival, onWait: onWait}
+	// Only the wait so far makes a query late. From here on it may wait for a recursor or a server, which is not an overload.
+	late := time.Since(w.arrival) > observe.LateAfter
 	from.program = s.machine.hasUDP(w.c, from.addr)
 	if resp := s.observe(s.respond, true, w.query, *out, from); len(resp) > 0 {
+		if late {
+			s.count.late.Add(1)
+		}
 		// A write error is ignored: the client retries.
 		_ = w.c.Write(resp, &w.local, w.from)
 	}

@@ -17,9 +17,11 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
+	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/udp"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/condition"
 	"consul.internal/view"
 )
 
@@ -244,4 +246,38 @@ func TestReaderUnderFailingNames(t *testing.T) {
 	if !fastpath.Parse(queries[0], &q) || s.live.Load().packed.find(q.Key[:q.KeyLen]) != nil {
 		t.Error("a name that failed at its first query has an entry in the table")
 	}
+}
+
+// TestOverloadIsReported checks that queries which wait in the queue, or are dropped from it, are counted and reported, and that
+// the rate limit is not taken for an overload.
+func TestOverloadIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newBurstCatalog(1)
+		s, src := burstServer(t, c, "server")
+		s.history.Add(s.sample())
+		cfg := s.live.Load().cfg
+		cfg.Guard.Exempt, cfg.Guard.Rate = nil, 10
+		if err := s.Reload(cfg); err != nil {
+			t.Fatal(err)
+		}
+		s.serveUDP(udp.Adapt(&fullSocket{queries: c.queries(t, 1000, "s%d.service.consul.", dns.TypeA)}))
+		synctest.Wait()
+		if got := NewDirect(s).Traffic().Conditions(); len(got) != 0 || s.Stats().Limited == 0 {
+			t.Errorf("after %d limited replies, Conditions() = %v, want none", s.Stats().Limited, got)
+		}
+
+		const excess = 100
+		gate, limits := make(chan struct{}), cfg.Limits
+		src.stalled.Store(&gate)
+		queries := c.queries(t, limits.UDPInFlight+limits.UDPBurst+excess, "blue.s%d.service.consul.", dns.TypeA)
+		s.serveUDP(udp.Adapt(&fullSocket{queries: queries}))
+		time.Sleep(2 * observe.LateAfter)
+		close(gate)
+		time.Sleep(time.Second)
+		got := NewDirect(s).Traffic().Conditions()
+		if st := s.Stats(); st.Dropped != excess || !got.Has(condition.DNSLate) || !got.Has(condition.DNSQueueFull) {
+			t.Errorf("after a stall, %d queries were dropped and Conditions() = %v; want %d, dns-late and dns-queue-full",
+				st.Dropped, got, excess)
+		}
+	})
 }

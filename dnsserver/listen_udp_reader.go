@@ -2,10 +2,12 @@ package dnsserver
 
 import (
 	"bytes"
+	"math/bits"
 	"math/rand/v2"
 	"runtime"
 	"time"
 
+	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/udp"
 )
 
@@ -58,7 +60,7 @@ func (r *reader) answer() {
 	}
 	// Without a fast path, or after a panic in it, the slow path answers the rest.
 	for i := done; i < r.Len(); i++ {
-		r.s.enqueueUDP(r.sock, r.From(i), r.LocalAddr(i), r.Query(i))
+		r.s.enqueueUDP(r.sock, r.From(i), r.LocalAddr(i), r.Query(i), r.Arrival(i))
 	}
 }
 
@@ -78,6 +80,7 @@ func (r *reader) answerFast() (done int) {
 	c.read(queries[:n])
 	observer := c.live.observer
 	pick := rand.IntN(n) // sample one query per batch for the top names: cheap and unbiased
+	var answered uint64  // bit i stands for the i'th query
 	for i := range n {
 		at := r.From(i)
 		from := client{addr: at.Addr().Unmap(), port: at.Port()}
@@ -89,9 +92,10 @@ func (r *reader) answerFast() (done int) {
 		length := c.answer(i, r.Buffer(i), from)
 		done = i + 1
 		if length == 0 {
-			r.s.enqueueUDP(r.sock, at, r.LocalAddr(i), queries[i])
+			r.s.enqueueUDP(r.sock, at, r.LocalAddr(i), queries[i], r.Arrival(i))
 			continue
 		}
+		answered |= 1 << i
 		if outputs.Any() {
 			report(observer, outputs, c.scratch, r.Buffer(i)[:max(length, 0)], from, c.now)
 		}
@@ -104,5 +108,25 @@ func (r *reader) answerFast() (done int) {
 		r.Reply(i, length)
 	}
 	c.tally.flush(r.s, c.now, n)
+	r.observeLatency(answered)
 	return done
+}
+
+// observeLatency records the time since their arrival for the queries whose bits are set in answered.
+func (r *reader) observeLatency(answered uint64) {
+	first := r.Arrival(0)
+	took := time.Since(first)
+	record := func(latency time.Duration, n int) {
+		r.s.timers.fast.ObserveN(latency, n)
+		if latency > observe.LateAfter {
+			r.s.count.late.Add(uint64(n))
+		}
+	}
+	if r.Arrival(r.Len()-1).Sub(first) < time.Millisecond { // the usual case, in which the queries hardly differ
+		record(took, bits.OnesCount64(answered))
+		return
+	}
+	for ; answered != 0; answered &= answered - 1 {
+		record(took-r.Arrival(bits.TrailingZeros64(answered)).Sub(first), 1)
+	}
 }

@@ -21,6 +21,7 @@ type counters struct {
 	udp, tcp       atomic.Uint64
 	ignored        atomic.Uint64
 	dropped        atomic.Uint64
+	late           atomic.Uint64
 	refusedConns   atomic.Uint64
 	panics         atomic.Uint64
 	stale          atomic.Uint64
@@ -30,6 +31,7 @@ type counters struct {
 	top            *observe.Top
 	steered        steeredCounts
 	rcodes         [maxRcode]atomic.Uint64
+	listeners      atomic.Pointer[[]*listener] // Server.listeners, for their sockets' counts without Server.mu; nil before Open
 }
 
 // handled returns a count that increases with each message that the server answers or deliberately ignores.
@@ -47,6 +49,8 @@ type Stats struct {
 	TCP            uint64           // messages received over TCP
 	Ignored        uint64           // messages that are not queries and get no reply
 	Dropped        uint64           // queries dropped because the queue was full
+	SocketDropped  uint64           // datagrams that the kernel dropped at the UDP sockets
+	Late           uint64           // UDP queries that were answered after waiting more than observe.LateAfter for the server
 	RefusedConns   uint64           // connections refused because of a connection limit
 	Panics         uint64           // queries that hit a bug and were answered with SERVFAIL
 	Stale          uint64           // answers from data that may be outdated
@@ -67,12 +71,26 @@ func (s *Server) Stats() Stats {
 		UDP: c.udp.Load(), TCP: c.tcp.Load(), Ignored: c.ignored.Load(), Dropped: c.dropped.Load(),
 		RefusedConns: c.refusedConns.Load(), Panics: c.panics.Load(), Stale: c.stale.Load(),
 		Truncated: c.truncated.Load(), Limited: c.limited.Load(), UnknownRefused: c.unknownRefused.Load(),
-		Recursion: s.recursor.Stats(),
+		SocketDropped: s.socketDrops(), Late: c.late.Load(), Recursion: s.recursor.Stats(),
 	}
 	for i := range st.Rcodes {
 		st.Rcodes[i] = c.rcodes[i].Load()
 	}
 	return st
+}
+
+// socketDrops returns how many datagrams the kernel has dropped at the UDP sockets.
+func (s *Server) socketDrops() (n uint64) {
+	listeners := s.count.listeners.Load()
+	if listeners == nil {
+		return 0
+	}
+	for _, l := range *listeners {
+		for _, c := range l.udp {
+			n += c.Drops()
+		}
+	}
+	return n
 }
 
 func (c *counters) rcode(code int) {
@@ -124,8 +142,8 @@ func (t *timers) start() time.Time {
 	return time.Now()
 }
 
-// observe records the time since start for a reply.
-func (t *timers) observe(r *dns.Msg, start time.Time) {
+// observe records a reply's time since start, when the work on it began, and its latency since the query's arrival.
+func (t *timers) observe(r *dns.Msg, start, arrival time.Time) {
 	if !t.on || len(r.Question) == 0 {
 		return
 	}
@@ -140,7 +158,7 @@ func (t *timers) observe(r *dns.Msg, start time.Time) {
 		timer = t.other
 	}
 	timer.Since(start)
-	t.full.ObserveN(time.Since(start), 1)
+	t.full.ObserveN(time.Since(arrival), 1)
 }
 
 // reverseZone is the suffix of reverse-lookup names.
@@ -153,6 +171,8 @@ func (s *Server) publish(r *metrics.Registry) {
 		st := s.Stats()
 		r.Counter(metrics.DNSStale).Reach(st.Stale)
 		r.Counter(metrics.DNSDropped).Reach(st.Dropped)
+		r.Counter(metrics.DNSSocketDropped).Reach(st.SocketDropped)
+		r.Counter(metrics.DNSLate).Reach(st.Late)
 		r.Counter(metrics.DNSTruncated).Reach(st.Truncated)
 		r.Counter(metrics.DNSLimited).Reach(st.Limited)
 		r.Counter(metrics.DNSUnknownRefused).Reach(st.UnknownRefused)

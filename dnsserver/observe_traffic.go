@@ -12,6 +12,7 @@ import (
 // adds no per-query cost.
 func (s *Server) sample() observe.Sample {
 	out := observe.Sample{At: time.Now()}
+	out.Overload = observe.Overload{Late: s.count.late.Load(), SocketDropped: s.socketDrops(), QueueDropped: s.count.dropped.Load()}
 	out.Stale = s.count.stale.Load()
 	for code := range s.count.rcodes {
 		n := s.count.rcodes[code].Load()

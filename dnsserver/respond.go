@@ -143,7 +143,7 @@ func (s *Server) finish(req *request, r *dns.Msg, stale bool) []byte {
 		return s.failure(req)
 	}
 	s.count.rcode(r.Rcode)
-	s.timers.observe(r, req.start)
+	s.timers.observe(r, req.start, req.from.arrivalOr(req.start))
 	if authenticated {
 		return resp
 	}

@@ -26,9 +26,19 @@ type client struct {
 	program bool
 	// real is set for a message from a client, as opposed to an explanation or a status check.
 	real bool
+	// arrival is when a UDP query for the slow path reached the socket. It is zero for other queries.
+	arrival time.Time
 	// onWait, if non-nil, is called before the query blocks on the network.
 	onWait func()
 	trace  *stepTrace // collects the lookups for an explanation; optional
+}
+
+// arrivalOr returns the time from which the query's latency counts: its arrival if that is known, and otherwise began.
+func (c *client) arrivalOr(began time.Time) time.Time {
+	if c.arrival.IsZero() {
+		return began
+	}
+	return c.arrival
 }
 
 // request is one message being processed on the slow path. Server.handle creates it, and the stages fill it in.

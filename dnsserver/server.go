@@ -211,7 +211,10 @@ func (s *Server) Open(ctx context.Context) error {
 	live.observer = observer
 	s.live.Store(&live)
 	s.recursor.Listening(s.ownAddrs())
-	s.history.Add(s.sample())
+	s.count.listeners.Store(new(s.listeners))
+	first := s.sample()
+	first.Restarted = inherited
+	s.history.Add(first)
 	s.sampler.Go(s.keepHistory)
 	if s.fast != nil {
 		s.sampler.Go(s.watchZones)

@@ -11,7 +11,7 @@ func (s *Server) situation() *situation.Reader {
 		Configuration: d.Configuration, SteeredPort: d.Steered.PortStatus,
 	}
 	if d.DNS != nil {
-		r.ParseName = d.DNS.Parse
+		r.ParseName, r.Traffic = d.DNS.Parse, d.DNS.Traffic
 	}
 	return r
 }

@@ -222,7 +222,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: one DNS answer of a hundred takes longer than {{ $value | humanizeDuration }}"
-          description: "Recursors that are slow, or a machine that is short of processors: compare consul_dns_recursor_query and consul_runtime_sched_wait_p99_ns."
+          description: "If consul_dns_late grows, queries wait for an agent that is paused or short of CPU. Otherwise look for slow recursors in consul_dns_recursor_query."
       - alert: ConsulDNSUpstreamDown
         expr: count by (job, server) (consul_dns_upstream_healthy == 0) > 0
         for: 2m
@@ -237,6 +237,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} leaves {{ $value | humanize }} DNS questions a second without a whole answer"
           description: "More questions than it takes, or too many of one network: see dns_config and consul_dns_top_questions."
+      - alert: ConsulDNSQueriesLost
+        expr: increase(consul_dns_socket_dropped[5m]) + increase(consul_dns_dropped[5m]) >= 10
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has lost {{ $value | humanize }} DNS queries in 5 minutes"
+          description: "Its socket or the queue of its slow path was full. Run on that machine: consul status"
   - name: consul-agents
     rules:
       - alert: ConsulCertificateEnds

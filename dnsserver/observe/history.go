@@ -24,6 +24,8 @@ type Totals struct {
 type Sample struct {
 	At time.Time
 	Totals
+	Overload  Overload
+	Restarted bool // this is the first sample of a server that has inherited its sockets
 }
 
 // Period counts the replies sent between two samples.
@@ -42,7 +44,7 @@ func (s Sample) Since(earlier Sample) Period {
 // Rate converts n events during the period to a rate per second. A period shorter than a second counts as one second.
 func (p Period) Rate(n uint64) float64 { return float64(n) / max(1, p.To.Sub(p.From).Seconds()) }
 
-// History keeps the samples of the last hour, in 20 KB. The zero value is empty.
+// History keeps the samples of the last hour, in 32 KB. The zero value is empty.
 type History struct {
 	mu      sync.Mutex
 	samples [Span/Step + 1]Sample
@@ -78,12 +80,17 @@ func (t Traffic) Last(d time.Duration) Period {
 	if len(t) == 0 {
 		return Period{}
 	}
+	return t[len(t)-1].Since(t.tail(d)[0])
+}
+
+// tail returns the samples of the period that Last describes. t must not be empty.
+func (t Traffic) tail(d time.Duration) Traffic {
 	i := len(t) - 1
 	newest := t[i]
 	for i > 0 && newest.At.Sub(t[i].At) < d {
 		i--
 	}
-	return newest.Since(t[i])
+	return t[i:]
 }
 
 // PerSecond returns the replies per second over the last 10 to 20 seconds.

@@ -9,7 +9,8 @@ func TestHistoryKeepsTheLastHour(t *testing.T) {
 	var h History
 	at := func(step int) Sample {
 		n := uint64(step)
-		return Sample{time.Unix(0, 0).Add(time.Duration(step) * Step), Totals{Replies: 50 * n, Missing: 3 * n, Failed: 2 * n, Stale: n}}
+		totals := Totals{Replies: 50 * n, Missing: 3 * n, Failed: 2 * n, Stale: n}
+		return Sample{At: time.Unix(0, 0).Add(time.Duration(step) * Step), Totals: totals}
 	}
 	if got := h.Traffic(func() Sample { return at(0) }).PerSecond(); got != 0 {
 		t.Errorf("an empty history has %v replies a second", got)

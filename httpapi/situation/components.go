@@ -76,6 +76,8 @@ func Components() []Component {
 		{Source: Leader, topic: "external", What: "the external checks", read: (*reportBuilder).external,
 			Path: "/v1/operator/external-checks", New: func() condition.Reporter { return new(rpc.ExternalStatusReply) }},
 		{Source: Machine, topic: "dns", What: "DNS", title: "This agent has no current answers", read: (*reportBuilder).answers, everyName: true},
+		{Source: Machine, topic: "dns", What: "the load of DNS", title: "This agent falls behind its DNS queries",
+			read: (*reportBuilder).overload},
 		{Source: Machine, topic: "enrolment", What: "the enrolment", title: "The enrolment has a problem", read: (*reportBuilder).enrolment},
 		{Source: Agent, topic: "tokens", What: "the agent's tokens", title: "A token of this agent is refused", read: (*reportBuilder).tokens},
 		{Source: Agent, topic: "upstreams", What: "the upstreams", title: deadUpstream, read: (*reportBuilder).upstreams},
@@ -202,6 +204,13 @@ func (r *reportBuilder) answers(ctx context.Context) (condition.Reporter, error)
 		l.Add(condition.DNSStale, "%s", s.Reason)
 	}
 	return l, nil
+}
+
+func (r *reportBuilder) overload(context.Context) (condition.Reporter, error) {
+	if r.Traffic == nil {
+		return condition.List{}, nil
+	}
+	return r.Traffic(), nil
 }
 
 // enrolment returns the enrolment conditions, or only the faults if the token lacks agent:read. A revoked machine has no valid

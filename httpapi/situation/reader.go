@@ -13,6 +13,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/agent/sources"
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/readiness"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
@@ -48,6 +49,7 @@ type Reader struct {
 	Enrolment   func() trust.Status                        // nil without identity_dir
 
 	ParseName     func(string) authdns.Name      // nil if DNS is off
+	Traffic       func() observe.Traffic         // nil if DNS is off
 	Configuration func() condition.Configuration // nil if the agent has no command line
 }
 

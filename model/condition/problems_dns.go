@@ -4,7 +4,7 @@ func dnsGroup() Group {
 	return Group{"DNS", []Problem{
 		DNSDown, DNSStale, DNSOff, NoFullCopy, UpstreamDown, ServerUpstreamDown, UpstreamRefuses, UpstreamIsSelf, ZoneDeleted,
 		AliasWithoutTarget, ZoneUnanswered, RecordRejected, RecordSetLarge, SecondaryZoneOutdated, SecondaryZoneIncomplete,
-		DelegationUncopied, UpstreamValidationMixed, ZoneUnsigned,
+		DelegationUncopied, UpstreamValidationMixed, ZoneUnsigned, DNSLate, DNSSocketFull, DNSQueueFull,
 	}}
 }
 
@@ -20,6 +20,22 @@ var (
 		Meaning: "The agent's answers are stale, although its datacenter has a leader.",
 		Follows: []Code{"server-disk-fails"},
 		Remedy:  do("run: %s", cmd{"consul", "doctor"}),
+	}
+	DNSLate = Problem{
+		Code: "dns-late", Topic: "dns", Severity: Degraded,
+		Meaning: "DNS queries have waited more than 100 ms for the agent in the last 5 minutes. It is a note unless it goes on.",
+		Remedy:  do("look for other busy programs, a CPU quota or swapping on this machine, or give it more cores"),
+	}
+	DNSSocketFull = Problem{
+		Code: "dns-socket-full", Topic: "dns", Severity: Degraded,
+		Meaning: "The kernel has dropped DNS queries at the agent's socket in the last 5 minutes. It is a note unless it goes on.",
+		Remedy:  do("raise the sysctl net.core.rmem_max to at least 4194304 and restart the agent, or give the agent more CPU"),
+	}
+	DNSQueueFull = Problem{
+		Code: "dns-queue-full", Topic: "dns", Severity: Degraded,
+		Meaning: "The agent has dropped DNS queries for the slow path in the last 5 minutes. It is a note unless it goes on.",
+		Remedy: do(`stop the client that floods the agent, or give the agent more CPU; "%s" lists the names`,
+			cmd{"consul", "explain", "-top=20"}),
 	}
 	DNSOff = Problem{
 		Code: "dns-off", Topic: "dns", Severity: Advice,
