@@ -1,0 +1,163 @@
+package cpu
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"consul.internal/internal/metrics"
+)
+
+// Class says whose work a request is. Work never has to wait until work of another class has ended.
+type Class uint8
+
+// When a turn ends, the later classes are served first.
+const (
+	// Read is for users' reads.
+	Read Class = iota
+	// Urgent is for the reads that must be as current as DNS, or that show the state of a busy agent.
+	Urgent
+	// Write is for users' writes, including check updates and session renewals.
+	Write
+	// Internal is for the calls that another agent makes on its own behalf.
+	Internal
+
+	classes
+)
+
+// String returns the name that metrics and calls carry.
+func (c Class) String() string { return [classes]string{"read", "urgent", "write", "internal"}[c] }
+
+// ParseClass is the inverse of Class.String.
+func ParseClass(name string) (_ Class, ok bool) {
+	for c := range classes {
+		if c.String() == name {
+			return c, true
+		}
+	}
+	return Read, false
+}
+
+// Limiter hands out turns for long computations. It refuses no work, and is safe for concurrent use.
+//
+// Each Class has a queue. Work starts if a turn is free, or if nothing else of its class runs. One class therefore cannot block another.
+//
+// Within a queue, work starts in the order in which it would end if all of it shared the cores evenly (fair queueing). Each queue
+// has a virtual clock, which counts the bytes that every waiting computation would have handled by now. A computation's place is
+// the clock at its arrival plus its size. For example, 100 kB overtake a waiting 3 MB, but only until the clock has gained 2.9 MB.
+// Small work is therefore quick, and cannot starve large work.
+type Limiter struct {
+	turns func() int
+
+	mu     sync.Mutex
+	queues [classes]queue
+	delay  Delay
+}
+
+type queue struct {
+	turnstile *Turnstile
+	waits     *metrics.Histogram // nil before PublishMetrics
+
+	running int
+	waiting []*waiter // sorted by place
+	clock   int64
+}
+
+type waiter struct {
+	size, place int64
+	since       time.Time
+	granted     chan struct{} // closed when the turn begins
+}
+
+// New returns a Limiter. turns returns how many long computations may run at once, which is at least 1.
+func New(turns func() int) *Limiter {
+	l := &Limiter{turns: turns}
+	for c := range l.queues {
+		l.queues[c].turnstile = newTurnstile(turns())
+	}
+	return l
+}
+
+// acquire waits for a turn. It returns the cause of ctx if that ends first.
+func (l *Limiter) acquire(ctx context.Context, r *request, c Class, size int64) error {
+	w := l.enqueue(r, c, size)
+	if w == nil {
+		return nil
+	}
+	Extend(ctx)
+	select {
+	case <-w.granted:
+		// A woken goroutine runs next on the P of its waker. A chain of turns would thus keep that P from the global run queue,
+		// in which the DNS reader waits when no P is free.
+		runtime.Gosched()
+		return nil
+	case <-ctx.Done():
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q := &l.queues[c]
+	at := slices.Index(q.waiting, w)
+	if at < 0 {
+		return nil // the turn has begun meanwhile
+	}
+	q.waiting = slices.Delete(q.waiting, at, at+1)
+	l.noteWait(q, time.Since(w.since))
+	return context.Cause(ctx)
+}
+
+// enqueue takes a free turn and returns nil, or else adds a waiter to the queue.
+//
+// A request keeps its place for its later steps. Otherwise a crowd of requests would all decode their lists before the first one
+// is encoded and sent, and all of those lists would be in memory at once.
+func (l *Limiter) enqueue(r *request, c Class, size int64) *waiter {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q := &l.queues[c]
+	place := q.clock + size
+	if kept := r.place.Load(); kept != 0 {
+		place = min(place, kept-1) // ahead of the requests that arrived with it
+	}
+	r.place.Store(place)
+	if len(q.waiting) == 0 && l.hasRoom(c) {
+		l.start(q, size, 0)
+		return nil
+	}
+	w := &waiter{size: size, place: place, since: time.Now(), granted: make(chan struct{})}
+	at, _ := slices.BinarySearchFunc(q.waiting, place+1, func(w *waiter, after int64) int { return cmp.Compare(w.place, after) })
+	q.waiting = slices.Insert(q.waiting, at, w)
+	return w
+}
+
+// release ends a turn, and starts the waiters for which there is room.
+func (l *Limiter) release(c Class) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queues[c].running--
+	for c := range slices.Backward(l.queues[:]) {
+		for q := &l.queues[c]; len(q.waiting) > 0 && l.hasRoom(Class(c)); {
+			w := q.waiting[0]
+			q.waiting = slices.Delete(q.waiting, 0, 1)
+			l.start(q, w.size, time.Since(w.since))
+			close(w.granted)
+		}
+	}
+}
+
+// hasRoom reports whether work of class c may start. The caller holds l.mu.
+func (l *Limiter) hasRoom(c Class) bool {
+	used := 0
+	for _, q := range l.queues {
+		used += q.running
+	}
+	return l.queues[c].running == 0 || used < l.turns()
+}
+
+// start begins a turn. The caller holds l.mu.
+func (l *Limiter) start(q *queue, size int64, waited time.Duration) {
+	q.running++
+	q.clock += 1 + size/int64(len(q.waiting)+1)
+	l.noteWait(q, waited)
+}
