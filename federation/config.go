@@ -26,6 +26,7 @@ type Server struct {
 	Indirect   bool             // a remote server that is reachable only over a connection forwarded by a hub
 	Spoke      bool             // a remote server that has dialed a link to this datacenter, and uses it as its hub
 	Handshakes bool             // a remote server that supports the cluster handshake of package wire
+	Extends    bool             // the server tells its callers when a call waits for a turn; see remote.ConnConfig
 	Cluster    string           // the raft cluster to expect in the handshake; "" accepts any
 }
 
@@ -124,6 +125,6 @@ const (
 	// rttStep is the precision for comparing round-trip times.
 	rttStep = 10 * time.Millisecond
 	// blockingSlack pads the deadline of a blocking call, on top of the server's 1/16 jitter and the
-	// hold timeout.
-	blockingSlack = 10 * time.Second
+	// hold timeout. It leaves time for the result to wait for its turns at a busy server.
+	blockingSlack = time.Minute
 )

@@ -3,7 +3,6 @@ package federation
 import (
 	"context"
 	"errors"
-	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
@@ -49,10 +48,9 @@ func (h inbound) forward(ctx context.Context, id, method string, in, out any) er
 	if err != nil {
 		return err
 	}
-	if deadline, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(float64(time.Until(deadline))*forwardShare))
-		defer cancel()
+	if shared := withShare(ctx, forwardShare); shared != nil {
+		defer shared.Cancel()
+		ctx = shared
 	}
 	if op := h.r.deps.Contract[method]; op.Idempotent && !waits(in) {
 		led, done := h.r.whileLeads(ctx, id)

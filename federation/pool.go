@@ -42,6 +42,7 @@ func (p *pool) get(sv Server) (*remote.Conn, error) {
 	}
 	c, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr, WAN: sv.Datacenter != p.own,
 		LastHeard: func() time.Time { return p.shared.LastHeard(sv.key()) },
+		Extends:   func() bool { return p.latest(sv).Extends },
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 			return p.dial(ctx, p.latest(sv))
 		}})

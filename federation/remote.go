@@ -84,15 +84,14 @@ func (r *Router) forwardRemote(ctx context.Context, dc, method string, in, out a
 	t := newTask(r.deps.Contract[method], method, in, out, 0)
 	t.remote = true
 	if deadline, ok := ctx.Deadline(); ok && !t.blocking {
-		left := time.Until(deadline)
 		each, all := relayShare, 2*relayShare
 		if r.continuesChain(dc, remote.Hop(ctx)) {
 			each, all = chainShare, chainShare
 		}
-		t.bound = time.Duration(float64(left) * each)
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(float64(left)*all))
-		defer cancel()
+		t.bound = time.Duration(float64(time.Until(deadline)) * each)
+		shared := withShare(ctx, all)
+		defer shared.Cancel()
+		ctx = shared
 	}
 	err := r.callRemote(ctx, dc, t, remote.Hop(ctx))
 	if (remote.Lost(err) && errors.Is(err, fault.Unavailable)) || errors.Is(err, fault.NotLeader) {

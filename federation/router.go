@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
 	"consul.internal/rpc"
@@ -186,8 +187,8 @@ func (r *Router) Call(ctx context.Context, method string, in, out any) error {
 
 // retry repeats a call until it succeeds, fails permanently or reaches its deadline.
 func (r *Router) retry(ctx context.Context, dc string, t *task) error {
-	bounded := withDeadline(ctx, t.began.Add(t.longest))
-	defer bounded.cancel()
+	bounded := cpu.WithDeadline(ctx, t.began.Add(t.longest), t.began.Add(t.queued))
+	defer bounded.Cancel()
 	for {
 		err := r.attempt(bounded, dc, t)
 		if errors.Is(err, fault.RateLimited) {
@@ -207,7 +208,7 @@ func (r *Router) retry(ctx context.Context, dc string, t *task) error {
 			if t.limited != nil {
 				return t.limited // more useful than the timeout
 			}
-			if t.longest < t.hold && bounded.Err() != nil {
+			if (t.longest < t.hold || bounded.Extended()) && bounded.Err() != nil {
 				return t.timedOut()
 			}
 			if t.remote && !t.leaderless && t.unknown == nil {

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
@@ -21,6 +22,7 @@ type task struct {
 	blocking   bool
 	hold       time.Duration
 	longest    time.Duration // maximum duration of the call
+	queued     time.Duration // replaces longest once the call has waited for a turn; see cpu.Deadline
 
 	until      time.Time     // deadline for finding a leader
 	bound      time.Duration // time limit for the next attempt
@@ -51,15 +53,23 @@ func newTask(op rpc.Operation, method string, in, out any, hold time.Duration) *
 		}
 		t.longest = wait + wait/16 + hold + blockingSlack
 	}
+	t.queued = t.longest
+	if t.extensible() {
+		t.queued = rpc.MaxWait
+	}
 	return t
 }
 
 // limit sets the maximum duration of a non-blocking call; 0 means no limit.
 func (t *task) limit(longest time.Duration) {
-	if longest > 0 && longest < t.longest && !t.blocking {
-		t.longest = longest
+	if longest > 0 && !t.blocking {
+		t.longest, t.queued = min(t.longest, longest), min(t.queued, longest)
 	}
 }
+
+// extensible reports whether a wait for a turn lifts the call's short time limits. Writes wait for no turn at a server, and the
+// limit of a blocking query has room for the wait.
+func (t *task) extensible() bool { return t.read != nil && !t.blocking }
 
 // waits reports whether a request is a blocking query.
 func waits(in any) bool {
@@ -77,9 +87,17 @@ func (t *task) try(ctx context.Context, c rpc.Caller) error {
 		return t.note(c.Call(ctx, t.method, t.in, t.out))
 	}
 	began := time.Now()
-	bounded := withDeadline(ctx, began.Add(t.bound))
-	defer bounded.cancel()
+	latest := began.Add(t.bound)
+	if t.extensible() {
+		latest = t.began.Add(t.queued)
+	}
+	bounded := cpu.WithDeadline(ctx, began.Add(t.bound), latest)
+	defer bounded.Cancel()
 	err := c.Call(bounded, t.method, t.in, t.out)
+	if bounded.Extended() { // the time in the queue was no wait for a leader
+		t.until = time.Now().Add(t.hold)
+		return t.note(err)
+	}
 	// Detect a timeout. A remote call can time out early, because the forwarding server gives up after relayShare of t.bound.
 	if err != nil && (bounded.Err() != nil || (t.remote && time.Since(began) >= time.Duration(float64(t.bound)*relayShare))) {
 		t.bound *= 2 // the server may be slow or far away, not frozen
@@ -205,7 +223,24 @@ func (t *task) timedOut() error {
 	if t.unknown != nil {
 		kind = fault.Unknown
 	}
-	return fault.Newf(kind, "no server answered within %s (limits.rpc_client_timeout): check the servers with \"consul doctor\"", t.longest)
+	return fault.Newf(kind, "no server answered within %s (limits.rpc_client_timeout): check the servers with \"consul doctor\"", t.queued)
+}
+
+// expired reports whether ctx is done or past its deadline. gRPC fails calls by the clock, which can be ahead of the context's timer.
+func expired(ctx context.Context) bool {
+	at, ok := ctx.Deadline()
+	return ctx.Err() != nil || (ok && !time.Now().Before(at))
+}
+
+// withShare returns a context that has a share of the time that ctx has left, or nil if ctx has no deadline.
+func withShare(ctx context.Context, share float64) *cpu.Deadline {
+	at, latest, ok := cpu.Deadlines(ctx)
+	if !ok {
+		return nil
+	}
+	now := time.Now()
+	part := func(end time.Time) time.Time { return now.Add(time.Duration(float64(end.Sub(now)) * share)) }
+	return cpu.WithDeadline(ctx, part(at), part(latest))
 }
 
 // canceled returns the error for a call that was canceled by its caller.

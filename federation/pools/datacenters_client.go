@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/roster"
 	"consul.internal/rpc"
@@ -74,7 +75,7 @@ func (a *knownDatacenters) ask(ctx context.Context, p *Pools) error {
 	if a.fresh() {
 		return nil // another goroutine has just asked
 	}
-	out, err := rpc.Call(ctx, p.router, rpc.CatalogDatacenters, &rpc.DatacentersRequest{})
+	out, err := rpc.Call(cpu.Exempt(ctx), p.router, rpc.CatalogDatacenters, &rpc.DatacentersRequest{})
 	if err != nil {
 		return err
 	}

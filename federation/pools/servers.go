@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/federation"
 	"consul.internal/gossip"
+	"consul.internal/internal/version"
 	"consul.internal/lan"
 	"consul.internal/model/capability"
 	"consul.internal/rpc"
@@ -42,7 +43,9 @@ func (p *Pools) refresh() {
 }
 
 func toRoute(sv gossip.ServerMember) federation.Server {
-	return federation.Server{ID: sv.ID, Name: sv.Name, Addr: sv.Address(), Datacenter: sv.Datacenter, Level: sv.Level}
+	return federation.Server{
+		ID: sv.ID, Name: sv.Name, Addr: sv.Address(), Datacenter: sv.Datacenter, Level: sv.Level, Extends: version.IsRelease8OrLater(sv.Build),
+	}
 }
 
 func toRemoteRoute(sv wan.RemoteServer) federation.Server {

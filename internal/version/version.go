@@ -60,3 +60,8 @@ func shortRevision() string {
 func IsBeforeRelease7(version string) bool {
 	return IsUnsupported(version) || strings.Contains(version, "+0.6.")
 }
+
+// IsRelease8OrLater reports whether a Version or Build string is known, and belongs to release 0.8.0 or a later one.
+func IsRelease8OrLater(version string) bool {
+	return version != "" && !IsBeforeRelease7(version) && !strings.Contains(version, "+0.7.")
+}

@@ -1,9 +1,12 @@
 package remote
 
 import (
+	"context"
+
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/rpc/codec"
 )
 
@@ -21,9 +24,10 @@ func (grpcCodec) Name() string { return "cbor" }
 // outgoingMessage is a request or a reply to send. It records whether it was sent, or why it could not be
 // encoded.
 type outgoingMessage struct {
-	body any
-	sent bool
-	err  error
+	body    any
+	encoded []byte // set if body has been encoded already
+	sent    bool
+	err     error
 }
 
 // incomingMessage is a request or a reply to receive. It records any decoding error, which gRPC would otherwise replace
@@ -32,10 +36,17 @@ type incomingMessage struct {
 	body    any
 	err     error
 	trailer metadata.MD // set when the call has ended
+
+	// read is the context of the read that this message answers, or nil. Only such a reply waits for a turn to be decoded.
+	read     context.Context
+	blocking bool
 }
 
 func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
 	msg, ok := v.(*outgoingMessage)
+	if ok && msg.encoded != nil {
+		return mem.BufferSlice{mem.SliceBuffer(msg.encoded)}, nil
+	}
 	if ok {
 		v = msg.body
 	}
@@ -50,11 +61,22 @@ func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
 }
 
 func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
-	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
-	defer buf.Free()
-	if r, ok := v.(*incomingMessage); ok {
-		r.err = c.Decode(buf.ReadOnlyData(), r.body)
+	r, ok := v.(*incomingMessage)
+	if !ok {
+		return c.decode(data, v)
+	}
+	if r.read == nil {
+		r.err = c.decode(data, r.body)
 		return nil
 	}
+	if r.blocking { // their replies come in crowds
+		cpu.Pace(r.read)
+	}
+	return cpu.Run(r.read, data.Len()*cpu.Decoding, func() { r.err = c.decode(data, r.body) })
+}
+
+func (c grpcCodec) decode(data mem.BufferSlice, v any) error {
+	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	defer buf.Free()
 	return c.Decode(buf.ReadOnlyData(), v)
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
@@ -79,6 +80,8 @@ type ServerDeps struct {
 	Contract rpc.Contract
 	// Permit returns an error if the peer of c may not call the operation.
 	Permit func(c net.Conn, operation string) error
+	// CPU gives the calls their turns. Nil limits nothing.
+	CPU    *cpu.Limiter
 	Logger *zap.Logger
 }
 
@@ -92,4 +95,7 @@ type ConnConfig struct {
 	// LastHeard returns when data last arrived from the server on another connection. The field is nil if there is no other
 	// connection.
 	LastHeard func() time.Time
+	// Extends reports whether the server knows the two deadlines of a call. Release 0.7.0 would share out the later one among the
+	// servers that it forwards to. Nil means no.
+	Extends func() bool
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/version"
 	"consul.internal/rpc"
@@ -133,9 +134,15 @@ func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 	channel := c.begin(method != pingMethod)
 	defer c.end()
 	req, rep := &outgoingMessage{body: in}, &incomingMessage{body: out}
-	err := channel.Invoke(outgoing(ctx), pathPrefix+method, req, rep, grpc.Trailer(&rep.trailer))
+	if read := rpc.ReadOf(in); read != nil {
+		rep.read, rep.blocking = ctx, read.MinIndex > 0
+	}
+	err := c.invoke(outgoing(ctx), channel, pathPrefix+method, req, rep)
 	if err == nil && rep.err == nil {
 		return nil
+	}
+	if rep.blocking { // all of them fail at once when their server is lost
+		cpu.Pace(ctx)
 	}
 	return explainUnknown(method, c.explain(ctx, err, req, rep))
 }

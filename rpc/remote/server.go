@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
@@ -27,10 +28,11 @@ const pingMethod = "Status.Ping"
 
 // Server passes calls and streams from a listener to a Handler.
 type Server struct {
-	deps ServerDeps
-	grpc *grpc.Server
-	wg   sync.WaitGroup
-	once sync.Once
+	deps  ServerDeps
+	codec grpcCodec
+	grpc  *grpc.Server
+	wg    sync.WaitGroup
+	once  sync.Once
 }
 
 // NewServer returns a server. Open starts it.
@@ -39,7 +41,7 @@ func NewServer(deps ServerDeps) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("rpc/remote: %w", err)
 	}
-	s := &Server{deps: deps}
+	s := &Server{deps: deps, codec: c}
 	s.grpc = grpc.NewServer(
 		grpc.Creds(connCredentials{insecure.NewCredentials()}),
 		grpc.ForceServerCodecV2(c),
@@ -115,10 +117,23 @@ func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operatio
 	if err := s.deps.Permit(connOf(ss.Context()), op.Name); err != nil {
 		return err
 	}
+	if deadline := callDeadline(ctx, ss); deadline != nil {
+		defer deadline.Cancel()
+		ctx = deadline
+	}
+	ctx = s.deps.CPU.Admit(ctx, callClass(ctx, op.Name, in.body))
 	if err := s.deps.Handler.Call(ctx, op.Name, in.body, out); err != nil {
 		return err
 	}
-	return send(ss, out)
+	if rpc.ReadOf(in.body) == nil { // a write has happened, so its reply must not wait
+		return send(ss, out)
+	}
+	reply := &outgoingMessage{body: out}
+	// If the reply cannot be encoded, sendMessage tries again and reports the error.
+	if err := cpu.Run(ctx, cpu.SizeOf(out), func() { reply.encoded, _ = s.codec.Encode(out) }); err != nil {
+		return err
+	}
+	return sendMessage(ss, reply)
 }
 
 func ping(ss grpc.ServerStream) error {
@@ -146,8 +161,9 @@ func receive(ss grpc.ServerStream, into *incomingMessage) error {
 }
 
 // send encodes and writes v. If v cannot be encoded or is too large, the peer receives an error.
-func send(ss grpc.ServerStream, v any) error {
-	msg := &outgoingMessage{body: v}
+func send(ss grpc.ServerStream, v any) error { return sendMessage(ss, &outgoingMessage{body: v}) }
+
+func sendMessage(ss grpc.ServerStream, msg *outgoingMessage) error {
 	err := ss.SendMsg(msg)
 	switch {
 	case err == nil:
