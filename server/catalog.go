@@ -11,6 +11,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -133,12 +134,13 @@ func (s *Server) catalogDatacenters(ctx context.Context, _ *rpc.DatacentersReque
 }
 
 func (s *Server) catalogNodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.NodesReply, error) {
-	f, err := filter.New[*catalog.Node](in.Filter)
+	f, err := filter.Compile[*catalog.Node](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.NodesReply)
-	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	rows := state.Rows.Nodes
+	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, nodes := s.CatalogState().Nodes(ws)
 		nodes = authz.Readable(v, nodes, v.Node) // apply ACLs first, or the filter expression could reveal hidden nodes
 		if len(in.NodeMeta) > 0 {
@@ -152,12 +154,16 @@ func (s *Server) catalogNodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.N
 }
 
 func (s *Server) catalogServices(ctx context.Context, in *rpc.ServicesRequest) (*rpc.ServicesReply, error) {
-	f, err := filter.New[*catalog.ServiceNode](in.Filter)
+	f, err := filter.Compile[*catalog.ServiceNode](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.ServicesReply)
-	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	rows := state.Rows.Catalog
+	if in.Filter == "" && len(in.NodeMeta) == 0 && !s.Config.ACL.Enabled { // a token may need the long way below
+		rows = state.Rows.Names
+	}
+	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if in.Filter == "" && len(in.NodeMeta) == 0 && v.Under(acl.Node, "", acl.Read) {
 			index, out.Services = s.CatalogState().Services(ws)
 			out.Services = authz.Services(v, out.Services)
@@ -177,12 +183,13 @@ func (s *Server) catalogService(ctx context.Context, in *rpc.ServiceRequest) (*r
 	if in.Service == "" {
 		return nil, backend.Required("service name")
 	}
-	f, err := filter.New[*catalog.ServiceNode](in.Filter)
+	f, err := filter.Compile[*catalog.ServiceNode](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.InstancesReply)
-	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	rows := func(r state.Rows) int { return r.Service(in.Service, in.Connect) }
+	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, instances := s.CatalogState().CatalogService(ws, in.Service, in.Connect)
 		if in.Central {
 			c := centralConfig{s: s, ws: ws, index: index}
@@ -226,12 +233,13 @@ func (s *Server) catalogNode(ctx context.Context, in *rpc.NodeRequest) (*rpc.Nod
 	if in.Node == "" {
 		return nil, backend.Required("node")
 	}
-	f, err := filter.New[*catalog.Service](in.Filter)
+	f, err := filter.Compile[*catalog.Service](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.NodeReply)
-	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	rows := func(r state.Rows) int { return r.Node(in.Node) }
+	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, node, services := s.CatalogState().NodeServices(ws, in.Node)
 		out.Node, out.Services = nil, nil
 		if node != nil && !v.Node(node) {

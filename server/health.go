@@ -8,6 +8,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -15,12 +16,13 @@ func (s *Server) healthService(ctx context.Context, in *rpc.ServiceRequest) (*rp
 	if in.Service == "" {
 		return nil, backend.Required("service name")
 	}
-	f, err := filter.New[*catalog.Instance](in.Filter)
+	f, err := filter.Compile[*catalog.Instance](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.InstancesReply)
-	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	rows := func(r state.Rows) int { return r.Service(in.Service, in.Connect) }
+	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, instances := s.CatalogState().ServiceInstances(ws, in.Service, in.Connect)
 		if in.Ingress {
 			instances = nil // ingress gateways are not supported
@@ -57,7 +59,8 @@ func (s *Server) healthNode(ctx context.Context, in *rpc.NodeRequest) (*rpc.Chec
 	if in.Node == "" {
 		return nil, backend.Required("node")
 	}
-	return s.listChecks(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+	rows := func(r state.Rows) int { return r.Node(in.Node) }
+	return s.listChecks(ctx, &in.ReadOptions, rows, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
 		return s.CatalogState().NodeChecks(ws, in.Node)
 	})
 }
@@ -66,26 +69,28 @@ func (s *Server) healthChecks(ctx context.Context, in *rpc.ChecksRequest) (*rpc.
 	if in.Service == "" {
 		return nil, backend.Required("service name")
 	}
-	return s.listChecks(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+	rows := func(r state.Rows) int { return r.Service(in.Service, false) }
+	return s.listChecks(ctx, &in.ReadOptions, rows, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
 		return s.CatalogState().ServiceChecks(ws, in.Service)
 	})
 }
 
 func (s *Server) healthState(ctx context.Context, in *rpc.StateRequest) (*rpc.ChecksReply, error) {
-	return s.listChecks(ctx, &in.ReadOptions, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+	rows := func(r state.Rows) int { return r.Checks(in.State) }
+	return s.listChecks(ctx, &in.ReadOptions, rows, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
 		return s.CatalogState().ChecksInState(ws, in.State)
 	})
 }
 
 // listChecks performs a read that returns checks.
-func (s *Server) listChecks(ctx context.Context, opts *rpc.ReadOptions,
+func (s *Server) listChecks(ctx context.Context, opts *rpc.ReadOptions, rows func(state.Rows) int,
 	run func(memdb.WatchSet) (uint64, []*catalog.Check)) (*rpc.ChecksReply, error) {
-	f, err := filter.New[*catalog.Check](opts.Filter)
+	f, err := filter.Compile[*catalog.Check](ctx, opts.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.ChecksReply)
-	err = s.Read(ctx, opts, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	err = s.Scan(ctx, opts, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, checks := run(ws)
 		checks = authz.Readable(v, checks, v.Check)
 		if len(opts.NodeMeta) > 0 {

@@ -9,16 +9,21 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 )
 
 func (s *Server) catalogInventory(ctx context.Context, in *rpc.NodeRequest) (*rpc.InventoryReply, error) {
-	f, err := filter.New[*catalog.Inventory](in.Filter)
+	f, err := filter.Compile[*catalog.Inventory](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := new(rpc.InventoryReply)
-	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	rows := state.Rows.Catalog
+	if in.Node != "" {
+		rows = func(r state.Rows) int { return r.Node(in.Node) }
+	}
+	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, all := s.CatalogState().Inventory(ws).Nodes(in.Node)
 		all = authz.Readable(v, all, func(i *catalog.Inventory) bool { return v.Node(i.Node) })
 		for _, i := range all { // the items were built for this read, so they are safe to modify

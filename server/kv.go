@@ -5,11 +5,13 @@ import (
 	"errors"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -81,7 +83,8 @@ func (s *Server) keyGet(ctx context.Context, in *rpc.KeyGetRequest) (*rpc.Entrie
 
 func (s *Server) keyList(ctx context.Context, in *rpc.KeyListRequest) (*rpc.EntriesReply, error) {
 	out := new(rpc.EntriesReply)
-	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	rows := func(r state.Rows) int { return r.Keys(in.Prefix) }
+	err := s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
 			return 0, err
 		}
@@ -94,7 +97,8 @@ func (s *Server) keyList(ctx context.Context, in *rpc.KeyListRequest) (*rpc.Entr
 
 func (s *Server) keyNames(ctx context.Context, in *rpc.KeyListRequest) (*rpc.KeyNamesReply, error) {
 	out := new(rpc.KeyNamesReply)
-	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	rows := func(r state.Rows) int { return r.Keys(in.Prefix) }
+	err := s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		if err := s.NewChangeAuthorizer(v).List(in.Prefix); err != nil {
 			return 0, err
 		}
@@ -163,7 +167,15 @@ func (s *Server) txnRead(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnR
 	}
 	in.MinIndex = 0 // transactions never block
 	out := new(rpc.TxnReply)
-	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	rows := func(r state.Rows) (n int) {
+		for _, op := range in.Ops {
+			if op.KV != nil && op.KV.Verb == kv.GetTree && n < cpu.Long/cpu.Record {
+				n += r.Keys(op.KV.Key)
+			}
+		}
+		return n
+	}
+	err := s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(_ memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		ops, failed := s.NewChangeAuthorizer(v).Ops(in.Ops)
 		if len(failed) > 0 {
 			out.Errors = s.Store.State().Keys().Try(ops, failed)

@@ -2,7 +2,7 @@ package server
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 
 	"consul.internal/acl"
 	"consul.internal/model/catalog"
@@ -12,27 +12,32 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// overviewCache keeps the last overview of the whole catalog until the catalog changes.
+// overviewCache keeps the last overview of the whole catalog until the catalog changes. It has no lock, because its callers hold
+// turns. Those also limit how many callers count at once.
 type overviewCache struct {
-	mu       sync.Mutex // held while counting, so that concurrent requests share one count
+	last atomic.Pointer[countedOverview]
+}
+
+type countedOverview struct {
+	*catalog.Overview
 	index    uint64
 	restored uint64 // indexes from before a restore are not comparable
-	last     *catalog.Overview
 }
 
 func (o *overviewCache) get(s *state.State, seen state.OverviewFilter) *catalog.Overview {
-	o.mu.Lock()
-	defer o.mu.Unlock()
 	index, restored := s.OverviewIndex(nil), s.Restored() // read these first, so that a concurrent change forces a recount
-	if o.last == nil || o.index != index || o.restored != restored {
-		o.last, o.index, o.restored = s.Overview(seen), index, restored
+	last := o.last.Load()
+	if last == nil || last.index != index || last.restored != restored {
+		last = &countedOverview{s.Overview(seen), index, restored}
+		o.last.Store(last)
 	}
-	return o.last
+	return last.Overview
 }
 
 func (s *Server) catalogOverview(ctx context.Context, in *rpc.OverviewRequest) (*rpc.OverviewReply, error) {
 	out := new(rpc.OverviewReply)
-	err := s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	rows := state.Rows.Catalog
+	err := s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		if err := v.Need(acl.Operator, "", acl.Read); err != nil {
 			return 0, err
 		}

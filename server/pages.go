@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/generic"
@@ -15,6 +16,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -42,16 +44,6 @@ func (s *Server) catalogSummary(ctx context.Context, in *rpc.SummaryRequest) (*r
 		case summary.Nodes:
 			all.Services = nil
 		}
-		if !v.Under(acl.Node, "", acl.Read) || !v.Under(acl.Service, "", acl.Read) {
-			readable := func(r acl.Resource) func(string) bool {
-				return func(name string) bool {
-					ok := v.MayRead(r, name)
-					v.Removed = v.Removed || !ok
-					return ok
-				}
-			}
-			all = all.Readable(readable(acl.Service), readable(acl.Node))
-		}
 		var since func(*catalog.Check) history.Moment
 		if log := now.History(); log != nil {
 			since = log.FailingSince
@@ -60,9 +52,26 @@ func (s *Server) catalogSummary(ctx context.Context, in *rpc.SummaryRequest) (*r
 			_, drains := now.Drains(nil)
 			all.Drains = catalog.ActiveDrains(drains, time.Now())
 		}
-		out.Result = all.Select(in.Query, since)
-		return index, nil
+		// The turn begins only here, because Summary waits for other readers.
+		return index, cpu.Run(ctx, cpu.Rows(len(all.Services)+len(all.Nodes), ""), func() {
+			out.Result = readableSummary(all, v).Select(in.Query, since)
+		})
 	})
+}
+
+// readableSummary returns the part of all that the token may read.
+func readableSummary(all summary.Catalog, v *authz.Filter) summary.Catalog {
+	if v.Under(acl.Node, "", acl.Read) && v.Under(acl.Service, "", acl.Read) {
+		return all
+	}
+	readable := func(r acl.Resource) func(string) bool {
+		return func(name string) bool {
+			ok := v.MayRead(r, name)
+			v.Removed = v.Removed || !ok
+			return ok
+		}
+	}
+	return all.Readable(readable(acl.Service), readable(acl.Node))
 }
 
 // history lists recent changes. Neither history nor keyFind reports that ACLs filtered out results, since searches could then be
@@ -154,7 +163,13 @@ func (s *Server) countBelow(names []string, v *authz.Filter) map[string]int {
 func (s *Server) keyFind(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyFindReply, error) {
 	out := new(rpc.KeyFindReply)
 	search := strings.ToLower(in.Search)
-	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	rows := func(r state.Rows) int {
+		if len(in.Keys) > 0 && !in.Count {
+			return len(in.Keys)
+		}
+		return r.Keys(in.Prefix)
+	}
+	return out, s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		keys := s.Store.State().Keys()
 		var entries []*kv.Entry
 		if len(in.Keys) == 0 {

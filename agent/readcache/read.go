@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
@@ -40,7 +41,7 @@ func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Du
 	if last == nil {
 		return nil, cmp.Or(denial, err)
 	}
-	return r.repeat(last, after)
+	return cpu.Compute(ctx, len(last.reply)*cpu.Decoding, func() (*Resp, error) { return r.repeat(last, after) })
 }
 
 // usable returns the last reply if the token may still see it, and otherwise nil. The error says why a token may see nothing.
@@ -92,7 +93,7 @@ func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp) (err error) {
 	if e.rights, err = r.tokens.current(ctx, r.token); err != nil {
 		return err
 	}
-	if e.reply, err = r.codec.Encode(reply); err != nil {
+	if e.reply, err = cpu.Compute(ctx, cpu.SizeOf(reply), func() ([]byte, error) { return r.codec.Encode(reply) }); err != nil {
 		return err
 	}
 	r.last.put(e)
@@ -102,8 +103,8 @@ func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp) (err error) {
 // poll asks the servers, but leaves the read to the background if they are silent or slow.
 func (r *read[Req, Resp]) poll(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
 	if !r.isSilent(r.target) {
-		brief, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
+		brief := cpu.WithDeadline(ctx, time.Now().Add(patience), time.Now().Add(rpc.MaxWait)) // a busy server is not silent
+		defer brief.Cancel()
 		if reply, err := r.fetch(brief, after, wait); err == nil || brief.Err() == nil {
 			return reply, err
 		}
@@ -116,7 +117,7 @@ func (r *read[Req, Resp]) giveUp(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return fault.With(fault.Unavailable, context.Cause(ctx))
 	}
-	r.refresh(r.key, r.target, func(ctx context.Context) { _, _ = r.fetch(ctx, 0, 0) }) // fetch keeps or drops the reply
+	r.refresh(r.key, r.target, func(life context.Context) { _, _ = r.fetch(cpu.Inherit(life, ctx), 0, 0) }) // fetch keeps or drops the reply
 	return fault.Newf(fault.Unavailable, "no server of datacenter %s has answered in time: check them with \"consul status\"", r.target)
 }
 

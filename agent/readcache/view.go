@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -89,11 +90,15 @@ func (r *View) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.Inst
 	if err != nil {
 		return err
 	}
+	if in.MinIndex > 0 {
+		cpu.Pace(ctx) // blocking queries wake in crowds
+	}
 	if ctx.Err() != nil {
 		return fault.With(fault.Unavailable, context.Cause(ctx))
 	}
 	if svc != nil {
-		if out.Instances, err = r.Choose(in, svc.Instances); err != nil {
+		choose := func() ([]*catalog.Instance, error) { return r.Choose(in, svc.Instances) }
+		if out.Instances, err = cpu.Compute(ctx, cpu.Rows(len(svc.Instances), in.Filter), choose); err != nil {
 			return err
 		}
 	} else if _, err := r.Choose(in, nil); err != nil {

@@ -1,11 +1,13 @@
 package filter
 
 import (
+	"context"
 	"fmt"
 	"reflect"
 	"strings"
 	"sync"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"github.com/hashicorp/go-bexpr"
 	"github.com/hashicorp/go-bexpr/grammar"
@@ -32,6 +34,12 @@ type Filter[T any] struct {
 
 // New compiles an expression for values of type T; "" returns a nil filter.
 func New[T any](expr string) (*Filter[T], error) { return newFilter[T](expr, nil) }
+
+// Compile is like New for the expression of a request. A long expression waits for a turn, because each byte costs about as much to
+// parse as a record costs to encode.
+func Compile[T any](ctx context.Context, expr string) (*Filter[T], error) {
+	return cpu.Compute(ctx, min(len(expr), maxLength)*cpu.Record, func() (*Filter[T], error) { return New[T](expr) })
+}
 
 func newFilter[T any](expr string, redirect Redirect) (*Filter[T], error) {
 	if expr == "" {

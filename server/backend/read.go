@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -16,22 +17,46 @@ import (
 // permissions change, because its result may then differ.
 func (s *Backend) Read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta,
 	run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
+	return s.Scan(ctx, opts, meta, nil, run)
+}
+
+// Scan is like Read for a callback that may go through many rows. rows estimates their number before each run, and may be nil. A
+// long run waits for a turn, so the callback must only compute; see cpu.Run.
+func (s *Backend) Scan(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, rows func(state.Rows) int,
+	run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
 	var rights *string // fingerprint of the token's rules when the read began
 	var changed uint64 // state index at which a change to the rules was observed
 	return s.Watch(ctx, opts, meta, func(ws memdb.WatchSet) (uint64, error) {
-		at := s.Store.State().Index()
-		v, err := s.Filter(ctx, opts.Target)
-		if err != nil {
-			return 0, err
+		size := 0
+		if rows != nil {
+			size = cpu.Rows(rows(s.CatalogState().Rows()), opts.Filter)
 		}
-		if rights == nil {
-			rights = &v.Rules
-		} else if *rights != v.Rules {
-			changed = at
+		var index uint64
+		var ran *authz.Filter // the filter of the last run
+		for {
+			at := s.Store.State().Index()
+			v, err := s.Filter(ctx, opts.Target)
+			if err != nil {
+				return 0, err
+			}
+			if ran != nil && ran.Rules == v.Rules {
+				break
+			}
+			if rights == nil {
+				rights = &v.Rules
+			} else if *rights != v.Rules {
+				changed = at
+			}
+			if index, err = cpu.Compute(ctx, size, func() (uint64, error) { return run(ws, v) }); err != nil {
+				return 0, err
+			}
+			// After a wait for a turn, the run may have read what was written after the token lost its rights.
+			if ran = v; size < cpu.Long {
+				break
+			}
 		}
-		index, err := run(ws, v)
-		meta.Filtered = v.Removed && !v.HidesRemovals()
-		return max(index, changed), err
+		meta.Filtered = ran.Removed && !ran.HidesRemovals()
+		return max(index, changed), nil
 	})
 }
 
@@ -95,7 +120,9 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 		if opts.MinIndex == 0 || meta.Index > opts.MinIndex || otherPolicy || setBack {
 			break
 		}
-		if wait.wait(ctx, ws) {
+		changed := wait.wait(ctx, ws)
+		cpu.Pace(ctx) // blocking queries wake in crowds
+		if changed {
 			continue
 		}
 		if ctx.Err() != nil {

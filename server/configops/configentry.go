@@ -20,6 +20,7 @@ import (
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -186,12 +187,13 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 	if replicates := in.DataID != ""; replicates && !in.WithNetworks {
 		return nil, fmt.Errorf("a server of the secondary datacenter runs an unsupported release: %s", version.UpgradeAdvice)
 	}
-	wanted, err := filter.New[*configentry.Entry](in.Filter)
+	wanted, err := filter.Compile[*configentry.Entry](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	out := &rpc.ConfigEntriesReply{WithPolicies: in.WithPolicies, WithNetworks: in.WithNetworks}
-	err = s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	rows := state.Rows.ConfigEntries
+	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		index, out.Entries = s.Store.State().ConfigEntries().List(ws, in.Kind)
 		if in.AwaitZones {
 			changed, zones := s.Store.State().Zones(ws)

@@ -16,6 +16,7 @@ import (
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 	"github.com/hashicorp/go-uuid"
 )
@@ -177,13 +178,14 @@ func (s intentionOps) list(ctx context.Context, in *rpc.IntentionListRequest) (*
 	if err := s.CheckMesh(); err != nil {
 		return nil, err
 	}
-	wanted, err := filter.New[*intention.Intention](in.Filter)
+	wanted, err := filter.Compile[*intention.Intention](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
 	names := slices.Concat(in.Sources, in.Destinations)
 	out := new(rpc.IntentionsReply)
-	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+	rows := state.Rows.ConfigEntries
+	return out, s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		for _, name := range names {
 			if err := v.Need(acl.Intention, name, acl.Read); err != nil {
 				return 0, err

@@ -8,6 +8,7 @@ import (
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
+	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
 )
 
@@ -42,7 +43,13 @@ func (s *Ops) list(ctx context.Context, in *rpc.ZoneListRequest) (*rpc.ZoneListR
 
 func (s *Ops) records(ctx context.Context, in *rpc.ZoneRecordsRequest) (*rpc.ZoneRecordsReply, error) {
 	out := new(rpc.ZoneRecordsReply)
-	return out, s.Read(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+	rows := func(state.Rows) int {
+		if _, z := s.zoneFor(in.Zone, in.Name); z != nil && in.Name == "" {
+			return z.Records()
+		}
+		return 0
+	}
+	return out, s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, _ := s.Store.State().Zone(ws, in.Zone)
 		name, z := s.zoneFor(in.Zone, in.Name)
 		if z == nil && in.Zone == "" && name != "" { // the agent's domain has no zone until its first record is written
