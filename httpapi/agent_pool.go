@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/filter"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -28,7 +29,7 @@ func (s agentAPI) members(w http.ResponseWriter, r *http.Request) (any, error) {
 	if seg := q.Get("segment"); seg != "" && seg != "_all" {
 		return nil, edge.Failed(http.StatusInternalServerError, "Network segments are not supported in this version of Consul")
 	}
-	f, err := filter.New[Member](q.Get("filter"))
+	f, err := filter.Compile[Member](r.Context(), q.Get("filter"))
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
@@ -42,7 +43,7 @@ func (s agentAPI) members(w http.ResponseWriter, r *http.Request) (any, error) {
 	if len(seen) < len(all) {
 		edge.SetFiltered(w, who)
 	}
-	members, err := filter.Slice(f, seen)
+	members, err := cpu.Compute(r.Context(), cpu.Rows(len(seen), q.Get("filter")), func() ([]Member, error) { return filter.Slice(f, seen) })
 	if err != nil {
 		return nil, edge.Remote(err)
 	}

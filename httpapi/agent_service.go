@@ -17,7 +17,7 @@ import (
 
 // filtered deletes the entries of a map that do not match ?filter.
 func filtered[T any](r *http.Request, items map[string]T) (map[string]T, error) {
-	f, err := filter.New[T](r.URL.Query().Get("filter"))
+	f, err := filter.Compile[T](r.Context(), r.URL.Query().Get("filter"))
 	if err != nil {
 		return nil, edge.Remote(err)
 	}

@@ -8,7 +8,7 @@ func (s *Server) situation() *situation.Reader {
 	r := &situation.Reader{
 		Base: s.Base, Members: func(wan bool) []Member { return d.Pool.Members(wan) }, Survey: d.Steered.Survey,
 		FullCopies: d.FullCopies, Sources: d.Sources.List, DNSState: d.DNSState, DNS: d.DNS, Tokens: d.ReviewTokens, Enrolment: d.Enrolment,
-		Configuration: d.Configuration, SteeredPort: d.Steered.PortStatus,
+		Configuration: d.Configuration, SteeredPort: d.Steered.PortStatus, CPU: d.CPU,
 	}
 	if d.DNS != nil {
 		r.ParseName, r.Traffic = d.DNS.Parse, d.DNS.Traffic

@@ -2,16 +2,17 @@ package httpapi
 
 import (
 	"bytes"
-	"compress/gzip"
+	"context"
 	"encoding/json"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/audit"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
+	"github.com/klauspost/compress/gzip"
 	"go.uber.org/zap"
 )
 
@@ -38,71 +39,89 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	edge.Plain(w, status, text)
 }
 
-// answer sends v as JSON, indented and compressed if the client asks for it.
+// writeChunk is how much of a long body is written between two passes of the turnstile. With TLS, a write is work for the CPU.
+const writeChunk = 256 << 10
+
+// answer sends v as JSON, indented and compressed if the client asks for it. The body is complete before the first write, so a slow
+// client holds no turn.
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any) {
 	status := http.StatusOK
 	if ws, ok := v.(edge.WithStatus); ok {
 		status, v = ws.Code, ws.Value
 	}
-	edge.LimitWriting(w)
 	h := w.Header()
 	if h.Get("Content-Type") == "" {
 		edge.SetHeaders(h, "Content-Type", "application/json")
 	}
 	if v == nil {
+		edge.LimitWriting(w)
 		w.WriteHeader(status)
 		return
 	}
-	pretty := edge.Has(r, "pretty")
-	body, err := encode(v, pretty)
+	ctx, pretty := r.Context(), edge.Has(r, "pretty")
+	body, err := encode(ctx, v, pretty)
+	zipped := len(body) >= gzipFrom && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip")
+	if shared, ok := v.(*edge.EncodedResponse); zipped && ok && !pretty {
+		body, err = shared.Compressed(ctx, s.compress)
+	} else if zipped {
+		body, err = cpu.Compute(ctx, len(body), func() ([]byte, error) { return s.compress(body), nil })
+	}
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	if len(body) >= gzipFrom && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+	if zipped {
 		h.Set("Content-Encoding", "gzip")
-		w.WriteHeader(status)
-		shared, ok := v.(*edge.EncodedResponse)
-		if !ok || pretty {
-			s.compress(w, body)
-			return
-		}
-		_, _ = w.Write(shared.Compressed(func(to io.Writer) { s.compress(to, body) }))
-		return
 	}
 	if len(body) > lengthKnown {
 		h.Set("Content-Length", strconv.Itoa(len(body)))
 	}
+	edge.LimitWriting(w)
 	w.WriteHeader(status)
+	for ; len(body) > writeChunk; body = body[writeChunk:] {
+		if _, err := w.Write(body[:writeChunk]); err != nil {
+			return // the client has disconnected
+		}
+		cpu.Pace(ctx)
+	}
 	_, _ = w.Write(body)
 }
 
-// compress writes body to w, gzipped. Gzip writers are pooled because each takes 0.8 MB.
-func (s *Server) compress(w io.Writer, body []byte) {
+// compress returns body, gzipped. Gzip writers are pooled because each takes about 1 MB.
+func (s *Server) compress(body []byte) []byte {
 	z, ok := s.zips.Get().(*gzip.Writer)
 	if !ok {
-		z = gzip.NewWriter(nil)
+		z, _ = gzip.NewWriterLevel(nil, gzipLevel) // fails only for an invalid level
 	}
 	defer s.zips.Put(z)
-	z.Reset(w)
-	_, _ = z.Write(body) // an error means that the client has disconnected
+	var b bytes.Buffer
+	z.Reset(&b)
+	_, _ = z.Write(body) // a buffer takes everything
 	_ = z.Close()
-	z.Reset(nil) // writers in the pool must not keep a connection in memory
+	z.Reset(nil) // writers in the pool must not keep a body in memory
+	return b.Bytes()
 }
 
-func encode(v any, pretty bool) ([]byte, error) {
-	if raw, ok := v.(edge.Raw); ok {
-		return raw, nil
+// encode returns the body for a handler's result.
+func encode(ctx context.Context, v any, pretty bool) ([]byte, error) {
+	switch v := v.(type) {
+	case edge.Raw:
+		return v, nil
+	case *edge.EncodedResponse:
+		body, err := v.JSON(ctx)
+		if err != nil || !pretty {
+			return body, err
+		}
+		return encode(ctx, json.RawMessage(body), pretty)
 	}
-	if shared, ok := v.(*edge.EncodedResponse); ok && !pretty {
-		return shared.MarshalJSON() // json.Marshal would scan and copy the encoded bytes
-	}
-	if !pretty {
-		return json.Marshal(v)
-	}
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetIndent("", "    ")
-	err := e.Encode(v)
-	return b.Bytes(), err
+	return cpu.Compute(ctx, cpu.SizeOf(v), func() ([]byte, error) {
+		if !pretty {
+			return json.Marshal(v)
+		}
+		var b bytes.Buffer
+		e := json.NewEncoder(&b)
+		e.SetIndent("", "    ")
+		err := e.Encode(v)
+		return b.Bytes(), err
+	})
 }

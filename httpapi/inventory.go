@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -89,6 +90,11 @@ func (a inventoryHandlers) services(w http.ResponseWriter, r *http.Request) (any
 	if err != nil {
 		return nil, err
 	}
+	return cpu.Compute(r.Context(), cpu.SizeOf(all), func() ([]*serviceSummary, error) { return summarize(all), nil })
+}
+
+// summarize returns the services of the nodes, sorted by name.
+func summarize(all []*catalog.Inventory) []*serviceSummary {
 	byName, proxied := map[string]*serviceSummary{}, map[string]bool{}
 	for _, i := range all {
 		for _, svc := range i.Services {
@@ -124,7 +130,7 @@ func (a inventoryHandlers) services(w http.ResponseWriter, r *http.Request) (any
 		}
 		out = append(out, one)
 	}
-	return out, nil
+	return out
 }
 
 func count(passing, warning, critical *int, s catalog.Status) {

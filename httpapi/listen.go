@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/tlsx"
 )
 
@@ -58,7 +59,7 @@ func (s *Server) Open(ctx context.Context) error {
 		}
 	}
 	for _, l := range s.listeners {
-		limited := s.limiter.Listen(l.Listener)
+		var limited net.Listener = pacedListener{s.limiter.Listen(l.Listener), cpu.NewTurnstile()}
 		if l.secure {
 			limited = tlsx.NewListener(limited, s.deps.TLS)
 		}

@@ -78,8 +78,7 @@ func isRefusal(err error) bool {
 func hasElements(reply any) bool {
 	switch reply := reply.(type) {
 	case *edge.EncodedResponse:
-		body, _ := reply.MarshalJSON() // the response shares this work, and reports an error
-		return len(body) > len("[]")
+		return !reply.Empty()
 	case []*catalog.Instance:
 		return len(reply) > 0
 	case []*catalog.ServiceNode:

@@ -179,14 +179,15 @@ func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 // into responses.
 func (s *Server) wrap(rt edge.Route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !s.admit(&rt, w, r) {
-			return
-		}
 		if r.Method == http.MethodGet {
 			// Reads may block for minutes, so cancel them when the server closes.
 			var done func()
 			r, done = s.cancelOnClose(r)
 			defer done()
+		}
+		r = r.WithContext(s.deps.CPU.Admit(r.Context(), rt.Class(r)))
+		if !s.admit(&rt, w, r) {
+			return
 		}
 		r = edge.WithToken(r, s.deps.Tokens.Default())
 		r = s.withOrigin(r)

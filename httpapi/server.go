@@ -28,6 +28,7 @@ import (
 	"consul.internal/httpapi/steered"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/connlimit"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 	"consul.internal/mesh/proxy"
@@ -47,7 +48,8 @@ type Deps struct {
 	Pool    Pool
 	Log     *zap.Logger
 	Metrics *metrics.Registry
-	Monitor Monitor // nil if the host process does not offer its log
+	CPU     *cpu.Limiter // gives the requests their turns; nil limits nothing
+	Monitor Monitor      // nil if the host process does not offer its log
 	// Audit logs every request. It is nil unless audit.enabled is set.
 	Audit *audit.Log
 	// TLS must be set if Config.SecureAddrs is not empty.

@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/steered"
+	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -25,7 +26,10 @@ func (s *Server) steeredRoutes(ordinary []edge.Route) []edge.Route {
 			routes[i].Handle = s.steerAll(steered.Services, rt.Handle)
 		case "/v1/health/state/":
 			routes[i].Handle = s.steerAll(steered.Checks, rt.Handle)
+		default:
+			continue
 		}
+		routes[i].Urgent = true
 	}
 	return routes
 }
@@ -51,6 +55,7 @@ func (s *Server) steerAll(form steered.Form, ordinary edge.Handler) edge.Handler
 		remote := opts.Datacenter != "" && !catalog.EqualFold(opts.Datacenter, s.config().Datacenter)
 		oneState := form == steered.Checks && r.PathValue("item") != string(catalog.Any)
 		if err != nil || remote || oneState {
+			cpu.AsRead(r.Context())
 			return ordinary(w, r)
 		}
 		return s.deps.Steered.Serve(w, r, s.Base, form, &rpc.ServiceRequest{ReadOptions: opts})

@@ -45,7 +45,7 @@ const (
 func Routes(dns Server) []edge.Route {
 	a := handlers{dns}
 	return []edge.Route{
-		edge.On(QueryPath, a.query, http.MethodGet, http.MethodPost).WithOpaqueBody().Takes(edge.Write{ReadOnly: true}),
+		edge.On(QueryPath, a.query, http.MethodGet, http.MethodPost).WithOpaqueBody().Urgently().Takes(edge.Write{ReadOnly: true}),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -175,7 +176,18 @@ func SetHeaders(h http.Header, pairs ...string) {
 
 // Decode decodes one JSON document from the body. As in Consul, data after it is ignored.
 func Decode(r *http.Request, v any) error {
-	return DecodeFailed(json.NewDecoder(r.Body).Decode(v))
+	var err error
+	waitErr := cpu.Run(r.Context(), DecodeSize(r), func() { err = json.NewDecoder(r.Body).Decode(v) })
+	return cmp.Or(waitErr, DecodeFailed(err))
+}
+
+// DecodeSize returns the size for cpu.Run of decoding a request's JSON. It is 0 unless the body is in memory, because no turn may
+// wait for a client.
+func DecodeSize(r *http.Request) int {
+	if b, ok := r.Body.(Buffered); ok {
+		return b.Len() * cpu.Decoding
+	}
+	return 0
 }
 
 // DecodeFailed converts a body decoding error to an HTTP error with Consul's wording. It

@@ -1,6 +1,11 @@
 package edge
 
-import "net/http"
+import (
+	"net/http"
+	"strings"
+
+	"consul.internal/internal/cpu"
+)
 
 // Handler serves a request. The returned value is encoded as JSON; nil produces an empty body.
 // A returned error is converted to an HTTP status and a plain-text message.
@@ -14,6 +19,8 @@ type Route struct {
 	Handle  Handler
 	// Opaque is set if request bodies are not JSON. All other bodies are limited by shape.JSON.
 	Opaque bool
+	// Urgent is set if the route's reads must not wait behind lists; see Class.
+	Urgent bool
 	// Writes must declare every method but GET; see Takes.
 	Writes []Write
 }
@@ -21,6 +28,23 @@ type Route struct {
 func (rt Route) WithOpaqueBody() Route {
 	rt.Opaque = true
 	return rt
+}
+
+// Urgently marks a route whose answers must be as current as those of DNS, or that shows the state of a busy agent.
+func (rt Route) Urgently() Route {
+	rt.Urgent = true
+	return rt
+}
+
+// Class returns the class of a request on the route.
+func (rt *Route) Class(r *http.Request) cpu.Class {
+	switch {
+	case rt.Urgent, strings.HasPrefix(rt.Path, "/v1/health/") && Has(r, "steered"):
+		return cpu.Urgent
+	case r.Method == http.MethodGet:
+		return cpu.Read
+	}
+	return cpu.Write
 }
 
 // On returns a route for the given HTTP methods.

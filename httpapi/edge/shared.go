@@ -1,35 +1,79 @@
 package edge
 
 import (
-	"bytes"
+	"context"
 	"encoding/json"
-	"io"
 	"reflect"
 	"slices"
-	"sync"
+	"sync/atomic"
 
+	"consul.internal/internal/cpu"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/memo"
 )
 
 // EncodedResponse is a response that is encoded once, however many requests return it.
 type EncodedResponse struct {
-	json       func() ([]byte, error)
-	once       sync.Once
-	compressed bytes.Buffer
+	value func() any // what to encode; nil if the JSON was given
+	size  int        // of the JSON; an estimate until it is encoded
+
+	working          chan struct{} // held while a request encodes or compresses, or waits for the turn to do so
+	json, compressed atomic.Pointer[[]byte]
 }
 
 // NewEncoded returns a response with the given JSON, which must not be changed.
 func NewEncoded(body []byte) *EncodedResponse {
-	return &EncodedResponse{json: func() ([]byte, error) { return body, nil }}
+	e := &EncodedResponse{size: len(body), working: make(chan struct{}, 1)}
+	e.json.Store(&body)
+	return e
 }
 
-// MarshalJSON implements json.Marshaler. The result is shared and must not be changed.
-func (e *EncodedResponse) MarshalJSON() ([]byte, error) { return e.json() }
+// encodeLater returns a response for a value with elements. like has about the size of that value.
+func encodeLater(like any, value func() any) *EncodedResponse {
+	return &EncodedResponse{value: value, size: cpu.SizeOf(like), working: make(chan struct{}, 1)}
+}
 
-// Compressed returns the compressed response. The first call runs compress to produce the bytes, and later calls reuse them.
-func (e *EncodedResponse) Compressed(compress func(io.Writer)) []byte {
-	e.once.Do(func() { compress(&e.compressed) })
-	return e.compressed.Bytes()
+// Empty reports whether the response is a list or an object without elements.
+func (e *EncodedResponse) Empty() bool { return e.value == nil && e.size <= len("[]") }
+
+// JSON returns the encoded response. The result is shared and must not be changed.
+func (e *EncodedResponse) JSON(ctx context.Context) ([]byte, error) {
+	return e.once(ctx, &e.json, e.size, func() ([]byte, error) { return json.Marshal(e.value()) })
+}
+
+// Compressed is like JSON, but returns what compress makes of the encoded response. Only the first call runs compress.
+func (e *EncodedResponse) Compressed(ctx context.Context, compress func([]byte) []byte) ([]byte, error) {
+	body, err := e.JSON(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return e.once(ctx, &e.compressed, len(body), func() ([]byte, error) { return compress(body), nil })
+}
+
+// once returns the bytes in kept, and first has one request produce them. The others wait without a turn. If that request is
+// canceled, the next one takes over.
+func (e *EncodedResponse) once(ctx context.Context, kept *atomic.Pointer[[]byte], size int, produce func() ([]byte, error)) ([]byte, error) {
+	if done := kept.Load(); done != nil {
+		return *done, nil
+	}
+	select {
+	case e.working <- struct{}{}: // even a canceled request gets its answer if it need not wait
+	default:
+		select {
+		case e.working <- struct{}{}:
+		case <-ctx.Done():
+			return nil, fault.With(fault.Unavailable, context.Cause(ctx))
+		}
+	}
+	defer func() { <-e.working }()
+	if done := kept.Load(); done != nil {
+		return *done, nil
+	}
+	body, err := cpu.Compute(ctx, size, produce)
+	if err == nil {
+		kept.Store(&body)
+	}
+	return body, err
 }
 
 // ResponseCache caches encoded responses, so that requests that read the same records share one. Records are immutable, so equal
@@ -58,7 +102,7 @@ func (s *ResponseCache[T]) Encode(records []*T, present func([]*T) []*T) any {
 	if known, ok := s.recent.Get(key); ok && slices.Equal(known.records, records) {
 		return known.encoded
 	}
-	encoded := &EncodedResponse{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(present(records)) })}
+	encoded := encodeLater(records, func() any { return present(records) })
 	s.recent.Put(key, sharedList[T]{records, encoded})
 	return encoded
 }
@@ -82,7 +126,7 @@ func (s *SharedMap[V]) Encode(entries map[string]V) *EncodedResponse {
 	if known, ok := s.recent.Get(address); ok {
 		return known.encoded
 	}
-	encoded := &EncodedResponse{json: sync.OnceValues(func() ([]byte, error) { return json.Marshal(entries) })}
+	encoded := encodeLater(entries, func() any { return entries })
 	s.recent.Put(address, sharedMap[V]{entries, encoded})
 	return encoded
 }

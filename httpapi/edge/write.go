@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fields"
 	"consul.internal/internal/hclconf"
 	"consul.internal/internal/warning"
@@ -109,7 +110,7 @@ func (rt Route) CheckWrite(h http.Header, r *http.Request) error {
 	if err != nil || len(bytes.TrimSpace(body)) == 0 {
 		return err
 	}
-	result, err := w.Body.Check(body)
+	result, err := cpu.Compute(r.Context(), DecodeSize(r), func() (fields.Result, error) { return w.Body.Check(body) })
 	switch {
 	case errors.Is(err, fields.ErrNotJSON) && !(w.Strict && w.Body.Empty()):
 		return nil // the handler's decoder explains it, or Consul ignores this body too

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/fields"
 	"consul.internal/model/catalog"
@@ -96,7 +97,7 @@ type txnRead struct {
 }
 
 func (s txnAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
-	ops, err := s.ops(r)
+	ops, err := cpu.Compute(r.Context(), edge.DecodeSize(r), func() ([]kv.Op, error) { return s.ops(r) })
 	if err != nil {
 		return nil, err
 	}
@@ -109,6 +110,7 @@ func (s txnAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 			return s.change(r, ops)
 		}
 	}
+	cpu.AsRead(r.Context())
 	out, err := rpc.Call(r.Context(), s.Caller, rpc.TxnRead, &rpc.TxnReadRequest{ReadOptions: opts, Ops: ops})
 	if err != nil {
 		return nil, edge.Remote(err)

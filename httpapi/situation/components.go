@@ -78,6 +78,7 @@ func Components() []Component {
 		{Source: Machine, topic: "dns", What: "DNS", title: "This agent has no current answers", read: (*reportBuilder).answers, everyName: true},
 		{Source: Machine, topic: "dns", What: "the load of DNS", title: "This agent falls behind its DNS queries",
 			read: (*reportBuilder).overload},
+		{Source: Machine, topic: "agent", What: "the load of the API", read: (*reportBuilder).turns},
 		{Source: Machine, topic: "enrolment", What: "the enrolment", title: "The enrolment has a problem", read: (*reportBuilder).enrolment},
 		{Source: Agent, topic: "tokens", What: "the agent's tokens", title: "A token of this agent is refused", read: (*reportBuilder).tokens},
 		{Source: Agent, topic: "upstreams", What: "the upstreams", title: deadUpstream, read: (*reportBuilder).upstreams},
@@ -211,6 +212,18 @@ func (r *reportBuilder) overload(context.Context) (condition.Reporter, error) {
 		return condition.List{}, nil
 	}
 	return r.Traffic(), nil
+}
+
+func (r *reportBuilder) turns(context.Context) (condition.Reporter, error) {
+	var l condition.List
+	if r.CPU == nil {
+		return l, nil
+	}
+	if d := r.CPU.Delay(); d.Count > 0 {
+		l.Add(condition.RequestsWait, "requests for long lists have waited up to %s for this agent's CPU, most recently %s ago",
+			d.Longest.Round(time.Second/10), time.Since(d.Last).Round(time.Second))
+	}
+	return l, nil
 }
 
 // enrolment returns the enrolment conditions, or only the faults if the token lacks agent:read. A revoked machine has no valid

@@ -18,6 +18,7 @@ import (
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/steered"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
@@ -49,6 +50,7 @@ type Reader struct {
 	Enrolment   func() trust.Status                        // nil without identity_dir
 
 	ParseName     func(string) authdns.Name      // nil if DNS is off
+	CPU           *cpu.Limiter                   // nil if nothing is limited
 	Traffic       func() observe.Traffic         // nil if DNS is off
 	Configuration func() condition.Configuration // nil if the agent has no command line
 }
@@ -87,7 +89,7 @@ func (rd *Reader) Routes() []edge.Route {
 		q := Question{Datacenter: edge.Target(req).Datacenter, Name: req.PathValue("item"), Probe: req.URL.Path == ProbePath}
 		return rd.Read(req, q), nil
 	}
-	return []edge.Route{edge.Get(Path, serve), edge.Get(ProbePath, serve), edge.Get(NamePath, serve)}
+	return []edge.Route{edge.Get(Path, serve).Urgently(), edge.Get(ProbePath, serve).Urgently(), edge.Get(NamePath, serve).Urgently()}
 }
 
 // Read reports what the request's token may see. Whatever cannot be checked becomes a finding with the state Unknown.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/roster"
@@ -53,11 +54,14 @@ func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Su
 		c.warnOfLocalToken(&choice)
 		c.err = c.adapt(ctx)
 	}
-	if q.Form == Catalog {
-		encode(c.result, flatten(c.entries))
-	} else {
-		encode(c.result, c.entries)
-	}
+	// Other requests get this result too, so the wait has no end.
+	_ = cpu.Run(context.WithoutCancel(ctx), cpu.SizeOf(c.entries), func() {
+		if q.Form == Catalog {
+			encode(c.result, flatten(c.entries))
+		} else {
+			encode(c.result, c.entries)
+		}
+	})
 	return c.result
 }
 

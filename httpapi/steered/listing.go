@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/view"
@@ -216,8 +217,10 @@ func (h *Handler) computeListed(ctx context.Context, q question, name string) *r
 		}
 	}
 	if res.home != nil {
-		local, _ := json.Marshal(res.home.Instances) // the same type has just been encoded
-		res.registered = sha256.Sum256(local)
+		_ = cpu.Run(context.WithoutCancel(ctx), cpu.SizeOf(res.home.Instances), func() { // as in compute
+			local, _ := json.Marshal(res.home.Instances) // the same type has just been encoded
+			res.registered = sha256.Sum256(local)
+		})
 	}
 	return res
 }

@@ -74,7 +74,7 @@ func TestEqualRightsShareTheirList(t *testing.T) {
 		var wg sync.WaitGroup
 		for n := range readers {
 			q := &question{Form: Services, Token: fmt.Sprint(n), Client: l.h.deps.Agent}
-			if err := q.compile(); err != nil {
+			if err := q.compile(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			first := harness.Good(l.h.await(t.Context(), q, 0, 0))(t)

@@ -2,6 +2,7 @@ package steered
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -58,15 +59,15 @@ type question struct {
 }
 
 // compile sets the filter and the key.
-func (q *question) compile() (err error) {
+func (q *question) compile(ctx context.Context) (err error) {
 	q.key = sha256.Sum256(fmt.Appendf(nil, "%#v", *q)) // %#v is unambiguous: it quotes strings and sorts maps
 	switch q.Form {
 	case Catalog, Services:
-		q.flatFilter, err = filter.New[*catalog.ServiceNode](q.Filter)
+		q.flatFilter, err = filter.Compile[*catalog.ServiceNode](ctx, q.Filter)
 	case Checks:
-		q.checkFilter, err = filter.New[*catalog.Check](q.Filter)
+		q.checkFilter, err = filter.Compile[*catalog.Check](ctx, q.Filter)
 	default:
-		q.filter, err = filter.New[*catalog.Instance](q.Filter)
+		q.filter, err = filter.Compile[*catalog.Instance](ctx, q.Filter)
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/view"
@@ -74,6 +75,7 @@ func (h *Handler) await(ctx context.Context, q *question, known uint64, wait tim
 			h.keep(waiting, w, next)
 			<-w.keeper
 		case <-next:
+			cpu.Pace(ctx) // all readers of the result wake at once
 		case <-waiting.Done():
 		}
 	}
@@ -97,6 +99,7 @@ func (h *Handler) keep(ctx context.Context, w *watch, next <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
+		cpu.Pace(ctx)    // one change can wake many watches
 		woken := h.now() // another watch may refresh the same listing during the pause
 		ended := w.q.Form.CoversAll() && !sleep.For(ctx, listPause)
 		if ended || h.refresh(ctx, w, woken) != nil {

@@ -117,7 +117,7 @@ func TestDrainsOfAnotherDatacenter(t *testing.T) {
 		return nil
 	}}
 	a := &app{path: "/ui/", Deps: withStubs(Deps{Base: &edge.Base{Caller: w, Settings: func() edge.Settings { return edge.Settings{} }}})}
-	c := &call{app: a, dc: "dc1", r: httptest.NewRequest(http.MethodGet, "/ui/dc1/x", nil)}
+	c := &call{app: a, dc: "dc1", client: t.Context(), r: httptest.NewRequest(http.MethodGet, "/ui/dc1/x", nil)}
 	want := pair{"zone b", "/ui/dc2/drains?back=%2Fui%2Fdc1%2Fx&zone=b"}
 	if s := drainsOf(c, new(page), "dc2"); len(s.Offers) != 2 || s.Offers[0] != want {
 		t.Errorf("the offers are %v", s.Offers)

@@ -24,6 +24,8 @@ type call struct {
 	dc string
 	at []string // path segments after the datacenter
 	q  url.Values
+	// client is the request's own context, without the time limits that with puts into r.
+	client context.Context
 	// shrink is the divisor applied to list lengths when long names would make the page
 	// too large.
 	shrink int

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 )
 
 //go:embed static pages
@@ -90,7 +91,7 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 		return a.static(w, r, parts[len(parts)-1], parts[1] == a.version)
 	}
 	h.Set("Cache-Control", "no-store")
-	c := &call{app: a, w: w, r: r, q: q, dc: parts[0], at: parts[1:]}
+	c := &call{app: a, w: w, r: r, client: r.Context(), q: q, dc: parts[0], at: parts[1:]}
 	if r.Method == http.MethodPost {
 		return a.post(c)
 	}
@@ -270,6 +271,9 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 	return edge.WithCode(pg.status, edge.Raw(b.Bytes())), nil
 }
 
+// pageSize is the size that rendering a page counts as. A template takes milliseconds for a few hundred rows.
+const pageSize = 8 * cpu.Long
+
 // body renders a page's dynamic content, without the surrounding layout.
 func (c *call) body(pg *page) ([]byte, error) {
 	var b bytes.Buffer
@@ -277,8 +281,10 @@ func (c *call) body(pg *page) ([]byte, error) {
 		page: pg, Base: c.path, DC: c.dc, Query: c.q, ACLs: c.Settings().ACLs,
 		Token: edge.OwnToken(c.r) != "", Here: c.address(), Said: notice(c),
 	}
-	if err := c.templates[pg.template].ExecuteTemplate(&b, "content", &s); err != nil {
-		return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)
-	}
-	return b.Bytes(), nil
+	return cpu.Compute(c.client, pageSize, func() ([]byte, error) {
+		if err := c.templates[pg.template].ExecuteTemplate(&b, "content", &s); err != nil {
+			return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)
+		}
+		return b.Bytes(), nil
+	})
 }

@@ -6,7 +6,7 @@ func agentGroup() Group {
 		FileHidden, FileUnreadable, PathOutsideSandbox, PathUnwritable, AgentStopped, NotSetUp, AgentLeaving, AgentSilent,
 		AgentError, OtherAgent, AgentNamedDifferently, ConfigurationNotFound, ConfigurationInvalid, ConfigurationWarning,
 		FileSkipped, ReloadFails, ReloadNeeded, RestartNeeded, DataNotOnVolume, FewOpenFiles, AgentOutdated, AgentUnsupported, ServersOutdated,
-		Unchecked, MoreFindings,
+		RequestsWait, Unchecked, MoreFindings,
 	}}
 }
 
@@ -15,6 +15,11 @@ var (
 		Code: "unit-stopped", Topic: "agent", Severity: Degraded,
 		Meaning: "The agent's unit is stopped.",
 		Remedy:  do("run: %s", cmd{"sudo", "systemctl", "enable", "--now", "{UNIT}"}),
+	}
+	RequestsWait = Problem{
+		Code: "requests-wait", Topic: "agent", Severity: Advice,
+		Meaning: "Long requests have waited for a second or more for the agent's CPU in the last 5 minutes. DNS does not wait behind them.",
+		Remedy:  do("let programs ask for shorter lists, or ask less often; or give this machine more cores"),
 	}
 	UnitFails = Problem{
 		Code: "unit-fails", Topic: "agent", Severity: Degraded,
