@@ -29,6 +29,7 @@ import (
 	"consul.internal/httpapi"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/boottime"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/fdstore"
 	"consul.internal/internal/metrics"
@@ -60,6 +61,8 @@ type Options struct {
 	Network Network
 	// Clock measures how old data is; nil uses the system clock.
 	Clock boottime.Clock
+	// CPU gives long computations their turns; nil allows one for each core.
+	CPU *cpu.Limiter
 	// WallClock gives a leader's new log entries their time; nil uses the system clock.
 	WallClock func() time.Time
 	// Lookup resolves the hosts of retry_join; nil uses the system's resolver.
@@ -146,6 +149,10 @@ func New(settings *configs.Settings, opts Options) (*Daemon, error) {
 	}
 	if opts.Clock == nil {
 		opts.Clock = boottime.System()
+	}
+	if opts.CPU == nil {
+		cores := cpu.Cores()
+		opts.CPU = cpu.New(func() int { return cores })
 	}
 	d := &Daemon{
 		opts: opts, log: opts.Logger, settings: settings, lookups: usage.NewTable(settings.Lookups),

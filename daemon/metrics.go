@@ -29,6 +29,7 @@ func metricsFilter(s *configs.Settings) metrics.Filter {
 func (d *Daemon) publish() {
 	r := d.opts.Metrics
 	r.CollectRuntime()
+	d.opts.CPU.PublishMetrics(r)
 	r.Gauge(metrics.Version, metrics.Label{Name: "version", Value: version.Version},
 		metrics.Label{Name: "pre_release", Value: ""}).Set(1)
 	if d.settings.Telemetry.HostMetrics {

@@ -173,7 +173,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	srv, err := remote.NewServer(remote.ServerDeps{
 		Contract: rpc.All(),
 		Handler:  d.requests.Handler(d.gate.Handler(d.router.Inbound())),
-		Permit:   federation.Permit(d.mux.RequireServer), Logger: d.log.Named("rpc"),
+		Permit:   federation.Permit(d.mux.RequireServer), CPU: d.opts.CPU, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/transfer"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/clientnet"
@@ -100,7 +100,7 @@ func DefaultConfig() Config {
 
 // udpInFlight returns the default for Limits.UDPInFlight. Answering takes microseconds, so a
 // higher limit would only leave more queries waiting for a CPU.
-func udpInFlight() int { return 256 * runtime.GOMAXPROCS(0) }
+func udpInFlight() int { return 256 * cpu.Cores() }
 
 // Validate returns all errors in the configuration.
 func (c *Config) Validate() error {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"consul.internal/dnsserver/udp"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/fdstore"
 	"consul.internal/internal/tlsx"
@@ -54,7 +55,7 @@ type binder struct {
 // bindAll opens either all sockets or none, apart from those of an extra MachinePort. It reports whether queries may already be queued
 // on them. The caller holds s.mu.
 func (s *Server) bindAll(ctx context.Context, cfg *Config) (inherited bool, _ error) {
-	endpoints := cfg.endpoints(runtime.GOMAXPROCS(0))
+	endpoints := cfg.endpoints(cpu.Cores())
 	names := socketNames(endpoints)
 	b := binder{network: s.deps.Network, store: s.deps.Sockets, log: s.deps.Logger, unpolled: len(names)-len(endpoints) < runtime.GOMAXPROCS(0)}
 	removed, err := b.store.Retain(names...)

@@ -23,6 +23,7 @@ import (
 	"consul.internal/cmd/consul/image"
 	"consul.internal/configs"
 	"consul.internal/daemon"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/fdstore"
@@ -141,9 +142,12 @@ func agent(a *command.App, args []string) (code int, err error) {
 	}
 	defer func() { err = errors.Join(err, closeLog()) }()
 	tuneMemory()
+	procs := cpu.NewProcs()
+	procs.Open(context.Background())
+	defer procs.Close()
 	r := &agentRun{
 		out: a.Out, files: &reloader{args: args, log: log}, log: log, warnings: warnings,
-		signals: make(chan os.Signal, signalQueue), asked: make(chan chan<- error),
+		signals: make(chan os.Signal, signalQueue), asked: make(chan chan<- error), cpu: cpu.New(procs.Turns),
 	}
 	defer listenForReloads(r.asked, log.Logger)()
 	signal.Notify(r.signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, restartSignal)
@@ -176,6 +180,7 @@ func agent(a *command.App, args []string) (code int, err error) {
 // agentRun holds the state that lasts for the whole process. It outlives the agent, which is rebuilt when a client agent moves to
 // another address.
 type agentRun struct {
+	cpu      *cpu.Limiter
 	out      io.Writer
 	files    *reloader
 	log      *logx.Logger
@@ -205,7 +210,7 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 	}
 	d, err := daemon.New(settings, daemon.Options{
 		Logger: log.Logger, Reload: files.reload, Metrics: registry, Monitor: log.Listen, Host: configs.SystemHost(), Move: move,
-		Sockets: r.sockets, Configuration: files.status,
+		Sockets: r.sockets, Configuration: files.status, CPU: r.cpu,
 	})
 	if err != nil {
 		return 1, err

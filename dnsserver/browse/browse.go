@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/view"
@@ -47,7 +48,7 @@ func (n *Services) List(ctx context.Context) (names []string, stale bool, err er
 	if n.names != nil && time.Since(n.at) < fresh {
 		return n.names, false, nil
 	}
-	out, err := rpc.Call(ctx, n.caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: rpc.ReadOptions{
+	out, err := rpc.Call(cpu.Exempt(ctx), n.caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: rpc.ReadOptions{
 		Target: rpc.Target{Token: token}, Consistency: rpc.Stale,
 	}})
 	if errors.Is(err, fault.Denied) { // the token was deleted

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -74,7 +75,7 @@ func (n *Cache) learnOnce(ctx context.Context) {
 	if here == nil {
 		return
 	}
-	out, err := rpc.Call(ctx, n.caller, rpc.CoordinateNodes, &rpc.CoordinateNodesRequest{
+	out, err := rpc.Call(cpu.Exempt(ctx), n.caller, rpc.CoordinateNodes, &rpc.CoordinateNodesRequest{
 		ReadOptions: rpc.ReadOptions{Target: rpc.Target{Token: n.token()}, Consistency: rpc.Stale},
 	})
 	if err != nil {

@@ -1,11 +1,11 @@
 package limit
 
 import (
-	"runtime"
 	"slices"
 	"sync"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/notify"
 )
 
@@ -34,7 +34,7 @@ type hold struct {
 // polls the network only when a CPU is idle or every ten milliseconds, which is long enough
 // for the receive buffer to overflow.
 func newSemaphore() *semaphore {
-	return &semaphore{slots: max(1, runtime.GOMAXPROCS(0)-1), nextLock: make(chan struct{}, 1), released: make(chan struct{}, 1)}
+	return &semaphore{slots: max(1, cpu.Cores()-1), nextLock: make(chan struct{}, 1), released: make(chan struct{}, 1)}
 }
 
 // acquire waits for a slot and returns the function that releases it. The function may be

@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"consul.internal/internal/cpu"
 )
 
 // refusalDelay is the longest a connection stays open after a refused handshake. It matches
@@ -45,11 +47,12 @@ func (l *listener) Accept() (net.Conn, error) {
 }
 
 // watched returns a configuration that notifies a conn when its handshake begins and
-// when the client is accepted.
+// when the client is accepted. It also paces the handshakes, because clients reconnect in crowds.
 func watched(cfg *tls.Config) *tls.Config {
-	out := cfg.Clone()
+	out, handshakes := cfg.Clone(), cpu.NewTurnstile()
 	out.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c := hello.Conn.(*conn)
+		handshakes.Pass(hello.Context())
 		c.judging.Store(true)
 		mine := cfg
 		if cfg.GetConfigForClient != nil {

@@ -104,6 +104,7 @@ func (p *Proxy) serveInbound(l *link, s *sidecar) {
 func (l *link) acceptPeer(st *state) error {
 	_ = l.accepted.SetDeadline(time.Now().Add(st.handshakeTimeout))
 	l.tls = tls.Server(l.wire, st.server)
+	l.p.crowd.Pass(l.p.life)
 	err := l.tls.Handshake()
 	if err == nil {
 		l.verified()

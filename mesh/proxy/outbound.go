@@ -263,6 +263,7 @@ func (a *attempts) reach(e *endpoint, deadline time.Time) error {
 	a.wire = &wire{stream: c}
 	a.tls = tls.Client(a.wire, a.route.clientConfig(a.p, e, a.state))
 	status := []byte{statusConnected}
+	a.p.crowd.Pass(a.p.life)
 	if err = a.tls.Handshake(); err == nil && a.tls.ConnectionState().NegotiatedProtocol == a.route.protocol() {
 		a.wire.ours = true
 		_, err = io.ReadFull(a.tls, status)

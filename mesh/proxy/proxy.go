@@ -21,6 +21,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/connlimit"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
@@ -69,6 +70,8 @@ type Proxy struct {
 	end  context.CancelFunc
 	wg   sync.WaitGroup
 
+	crowd *cpu.Turnstile // paces the TLS handshakes
+
 	kernel   caller.Kernel
 	parking  parking
 	verifier verifier
@@ -107,7 +110,7 @@ func New(cfg Config, deps Deps) *Proxy {
 	cfg.MaxConnections = cmp.Or(cfg.MaxConnections, connlimit.FileShare(4, 1<<18))
 	p := &Proxy{
 		cfg: cfg, deps: deps, sidecars: map[string]*sidecar{}, links: map[*link]struct{}{}, departed: map[departure]*usage{},
-		work: make(chan func()), changed: make(chan struct{}, 1), added: make(chan struct{}, 1),
+		work: make(chan func()), changed: make(chan struct{}, 1), added: make(chan struct{}, 1), crowd: cpu.NewTurnstile(),
 	}
 	p.life, p.end = context.WithCancel(context.Background())
 	p.traffic.log, p.traffic.metrics = deps.Log, deps.Metrics

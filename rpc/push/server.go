@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/logx"
 	"go.uber.org/zap"
 
@@ -93,7 +93,7 @@ func NewServer(deps Deps) (*Server, error) {
 	}
 	out := &Server{deps: deps, codec: c, began: time.Now(), conns: map[*conn]struct{}{}, byNode: map[string][]*conn{}}
 	// Use only half the CPUs, leaving the rest for DNS while a change fans out to all agents.
-	out.writers.open(max(1, runtime.GOMAXPROCS(0)/2))
+	out.writers.open(max(1, cpu.Cores()/2))
 	return out, nil
 }
 

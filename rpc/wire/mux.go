@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"consul.internal/internal/connlimit"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 	"consul.internal/rpc/mtu"
@@ -30,6 +31,7 @@ type Mux struct {
 	deps    Deps
 	log     *zap.Logger // sampled logger for errors caused by remote peers
 	slots   chan struct{}
+	crowd   *cpu.Turnstile // paces the TLS handshakes
 	limiter *connlimit.Limiter
 	raft    *Layer
 	calls   *listener
@@ -70,7 +72,10 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	m := &Mux{cfg: cfg, deps: deps, pending: map[net.Conn]struct{}{}, slots: make(chan struct{}, tlsSlots+cfg.ConnsPerAddress)}
+	m := &Mux{
+		cfg: cfg, deps: deps, pending: map[net.Conn]struct{}{},
+		slots: make(chan struct{}, tlsSlots+cfg.ConnsPerAddress), crowd: cpu.NewTurnstile(),
+	}
 	if deps.Network == nil {
 		m.useTCP()
 	}
@@ -316,6 +321,7 @@ func (m *Mux) handshake(ctx context.Context, c net.Conn) (*tls.Conn, error) {
 	case <-ctx.Done():
 		return nil, fault.Newf(fault.Unavailable, "too many TLS handshakes at once on the server port; the agent tries again")
 	}
+	m.crowd.Pass(ctx)
 	t := tls.Server(&prefixConn{Conn: c, prefix: []byte{firstTLS}}, m.deps.TLS.Server())
 	if err := t.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("the TLS handshake with an agent failed: %w", err)

@@ -2,8 +2,9 @@ package fsm
 
 import (
 	"iter"
-	"runtime"
 	"sync"
+
+	"consul.internal/internal/cpu"
 )
 
 // inOrder computes do(job) for each job in parallel, and calls take(result) in job order on the
@@ -14,7 +15,7 @@ func inOrder[J, R any](jobs iter.Seq[J], do func(J) R, take func(R) error) error
 		job  J
 		done chan R
 	}
-	workers := runtime.GOMAXPROCS(0)
+	workers := cpu.Cores()
 	queue, order := make(chan slot), make(chan slot, 2*workers) // bounds the number of waiting results
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
