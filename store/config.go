@@ -49,7 +49,8 @@ type Config struct {
 
 	slowElection bool                  // for tests: a single server waits for its election timeout
 	segmentSize  int                   // size of a log segment file; tests use a small value
-	faults       func(op string) error // for tests: called before each write to inject an error
+	// DiskFaults is for tests. It is called before each write to the raft log, and may hang or return an error.
+	DiskFaults func(op string) error
 }
 
 const (

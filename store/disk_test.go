@@ -49,7 +49,7 @@ func faulty(t *testing.T, dir string) (*lab, map[string]*faults) {
 	all := map[string]*faults{}
 	l.tune = func(c *Config) {
 		f := &faults{}
-		all[c.NodeID], c.faults, c.segmentSize = f, f.on, 64<<10
+		all[c.NodeID], c.DiskFaults, c.segmentSize = f, f.on, 64<<10
 	}
 	for _, id := range []string{"a", "b", "c"} {
 		l.add(id, 3, false)
@@ -172,7 +172,7 @@ func TestFullDiskOfSingleServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faults{}
 		cfg := testConfig(dir)
-		cfg.faults = f.on
+		cfg.DiskFaults = f.on
 		s := open(t, cfg)
 		ready(t, s)
 		register(t, s, 1)
@@ -201,7 +201,7 @@ func TestFailedWriteStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var bad atomic.Bool
 		cfg := testConfig(dir)
-		cfg.faults = func(string) error {
+		cfg.DiskFaults = func(string) error {
 			if bad.Load() {
 				return syscall.EIO
 			}

@@ -16,7 +16,7 @@ func TestStartOnFullDisk(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := &faults{ops: ops}
 				cfg := testConfig(t.TempDir())
-				cfg.faults, cfg.segmentSize = f.on, 16<<10
+				cfg.DiskFaults, cfg.segmentSize = f.on, 16<<10
 				s := open(t, cfg)
 				ready(t, s)
 				register(t, s, 0)

@@ -238,7 +238,7 @@ func (s *Store) Open(ctx context.Context) (err error) {
 	s.disk = &disk{
 		dir: filepath.Join(s.cfg.DataDir, "raft"), nodeID: rc.LocalID, segmentSize: s.cfg.segmentSize, fsm: s.fsm, state: s.state,
 		logger: s.logger, gate: s.gate, run: s.tasks.Go, closing: s.ctx.Done(),
-		faults: s.cfg.faults, metrics: s.deps.Metrics, truncated: s.onTruncated, emptied: s.noteEmptied,
+		faults: s.cfg.DiskFaults, metrics: s.deps.Metrics, truncated: s.onTruncated, emptied: s.noteEmptied,
 	}
 	known, err := s.disk.open(ctx)
 	if err == nil {

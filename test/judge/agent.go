@@ -20,6 +20,8 @@ type Agent struct {
 
 	// crashed is set while a process closes whose disk was taken from an earlier instant. What it does then never happened.
 	crashed atomic.Bool
+	// endListing is set while the fault of turns.go holds the turn for reads. Only the goroutine that plays the steps uses it.
+	endListing func()
 	// branch is the agent's site if that is a branch, which the first datacenter never is.
 	branch model.Datacenter
 	// seen and secrets spare each scene the derivation of an enrolled machine's secrets. The mutex of the world guards them.

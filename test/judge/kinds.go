@@ -174,6 +174,7 @@ func enrolmentKinds() []kind {
 func stillnessKinds() []kind {
 	return []kind{
 		{clockJumps, command, 1, nil, whole((*world).jumpClock)},
+		{"lists take all turns", fault, 1, nil, (*world).listsTakeTurns},
 		{"server upgraded", fault, 1, func(l *Layout) bool { return l.Upgraded }, func(w *world) undo { return w.upgraded(w.anyServer()) }},
 	}
 }

@@ -32,6 +32,8 @@ type Node struct {
 	Power  harness.Suspender
 	// WallClock, if set before a start, gives the log entries of this server their time while it leads.
 	WallClock func() time.Time
+	// DiskFaults, if set before a start, is called before each write to this server's raft log.
+	DiskFaults func(op string) error
 
 	cluster *Cluster
 	dir     string
@@ -117,6 +119,7 @@ func (c *Cluster) open(n *Node, settings *configs.Settings, move *daemon.Move) (
 	}
 	host := c.Net.Host(n.IP)
 	host.Up()
+	settings.Raft.DiskFaults = n.DiskFaults
 	var observed zapcore.Core
 	observed, n.Logs = observer.New(zap.InfoLevel)
 	cores := []zapcore.Core{observed, c.log}
