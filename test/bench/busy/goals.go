@@ -27,9 +27,10 @@ func judge(s setting, l load, now sample, before *sample) (v verdict) {
 	if !l.noRatio {
 		limit = time.Duration(s.ratio * float64(max(nsd, nsdFloor)))
 	}
-	v.judgeKnownNames("at the server", now.dns[atServer], limit)
+	mayBeStale := int(l.staleFor.Seconds() * atClient.rate())
+	v.judgeKnownNames("at the server", now.dns[atServer], limit, mayBeStale)
 	if !s.formerClient {
-		v.judgeKnownNames("at the client agent", now.dns[atClient], limit)
+		v.judgeKnownNames("at the client agent", now.dns[atClient], limit, mayBeStale)
 	}
 	others := now.dns.others()
 	v.faults = appendCount(v.faults, others.Lost, "other queries lost")
@@ -43,11 +44,13 @@ func judge(s setting, l load, now sample, before *sample) (v verdict) {
 }
 
 // judgeKnownNames judges the answers of one agent. A limit of 0 allows any 99th percentile.
-func (v *verdict) judgeKnownNames(where string, t tally, limit time.Duration) {
+func (v *verdict) judgeKnownNames(where string, t tally, limit time.Duration, mayBeStale int) {
 	v.faults = appendCount(v.faults, t.Lost, "queries lost "+where)
 	v.faults = appendCount(v.faults, t.Wrong, "wrong answers "+where)
 	v.misses = appendCount(v.misses, t.Late, "late answers "+where)
-	v.misses = appendCount(v.misses, t.Stale, "stale answers "+where)
+	if t.Stale > mayBeStale {
+		v.misses = appendCount(v.misses, t.Stale, "stale answers "+where)
+	}
 	if limit > 0 && t.P99 > limit {
 		v.misses = append(v.misses, fmt.Sprintf("p99 of %.1f ms %s (goal %.1f)", milliseconds(t.P99), where, milliseconds(limit)))
 	}

@@ -19,6 +19,7 @@ type load struct {
 	prepare     func(*trial) error   // adds the clients
 	undo        func(*cluster) error // optional; brings the answers back
 	mayLack     []int                // the sorted nodes that the load takes out of the answers
+	staleFor    time.Duration        // how long the answers may be stale in all rounds together; at most the 5 s of R3
 	noRatio     bool                 // the goal for the 99th percentile does not apply
 	finish      bool                 // its requests are never cancelled
 	remote      bool                 // needs a second datacenter
@@ -47,7 +48,7 @@ func allLoads() []load {
 		{name: "kv-scans", about: "64 clients read 20,000 keys with ?recurse and ?keys", prepare: scanKeys},
 		{name: "ui", about: "32 clients load the web UI's overview and lists, and those of /v1/internal/ui", prepare: browse},
 		{name: "remote64", about: "64 clients list all checks through a server of another datacenter", prepare: listRemotely, remote: true},
-		{name: "restore", about: "a snapshot is restored", prepare: restore, finish: true},
+		{name: "restore", about: "a snapshot is restored", prepare: restore, finish: true, staleFor: 5 * time.Second},
 		{name: "steered", about: "on the steered port, 16 clients get the lists, and 16 the health of random services", prepare: steered},
 	}
 }
