@@ -245,6 +245,13 @@ groups:
           description: "Its socket or the queue of its slow path was full. Run on that machine: consul status"
   - name: consul-agents
     rules:
+      - alert: ConsulRequestsWait
+        expr: histogram_quantile(0.9, sum by (job, instance, class, le) (rate(consul_cpu_turn_wait_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: one long request of ten waits more than a second for the CPU (class {{ $labels.class }})"
+          description: "DNS does not wait behind them. Find the busiest routes in consul_api_http, and shorten those lists or add cores."
       - alert: ConsulCertificateEnds
         expr: consul_agent_tls_cert_expiry < 14 * 86400
         labels: {severity: warning}
