@@ -44,6 +44,7 @@ func ParseClass(name string) (_ Class, ok bool) {
 // Limiter hands out turns for long computations. It refuses no work, and is safe for concurrent use.
 //
 // Each Class has a queue. Work starts if a turn is free, or if nothing else of its class runs. One class therefore cannot block another.
+// A turn is never interrupted, so work also starts if it is far smaller than all that runs in its class.
 //
 // Within a queue, work starts in the order in which it would end if all of it shared the cores evenly (fair queueing). Each queue
 // has a virtual clock, which counts the bytes that every waiting computation would have handled by now. A computation's place is
@@ -61,7 +62,7 @@ type queue struct {
 	turnstile *Turnstile
 	waits     *metrics.Histogram // nil before PublishMetrics
 
-	running int
+	running []int64   // the sizes of the work that holds a turn
 	waiting []*waiter // sorted by place
 	clock   int64
 }
@@ -121,7 +122,7 @@ func (l *Limiter) enqueue(r *request, c Class, size int64) *waiter {
 		place = min(place, kept-1) // ahead of the requests that arrived with it
 	}
 	r.place.Store(place)
-	if len(q.waiting) == 0 && l.hasRoom(c) {
+	if (len(q.waiting) == 0 && l.hasRoom(c)) || q.overtakes(size) {
 		l.start(q, size, 0)
 		return nil
 	}
@@ -132,14 +133,23 @@ func (l *Limiter) enqueue(r *request, c Class, size int64) *waiter {
 }
 
 // release ends a turn, and starts the waiters for which there is room.
-func (l *Limiter) release(c Class) {
+func (l *Limiter) release(ended Class, size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.queues[c].running--
+	running := &l.queues[ended].running
+	at := slices.Index(*running, size)
+	*running = slices.Delete(*running, at, at+1)
 	for c := range slices.Backward(l.queues[:]) {
-		for q := &l.queues[c]; len(q.waiting) > 0 && l.hasRoom(Class(c)); {
-			w := q.waiting[0]
-			q.waiting = slices.Delete(q.waiting, 0, 1)
+		for q := &l.queues[c]; len(q.waiting) > 0; {
+			next := 0
+			if !l.hasRoom(Class(c)) {
+				next = slices.IndexFunc(q.waiting, func(w *waiter) bool { return q.overtakes(w.size) })
+			}
+			if next < 0 {
+				break
+			}
+			w := q.waiting[next]
+			q.waiting = slices.Delete(q.waiting, next, next+1)
 			l.start(q, w.size, time.Since(w.since))
 			close(w.granted)
 		}
@@ -150,14 +160,22 @@ func (l *Limiter) release(c Class) {
 func (l *Limiter) hasRoom(c Class) bool {
 	used := 0
 	for _, q := range l.queues {
-		used += q.running
+		used += len(q.running)
 	}
-	return l.queues[c].running == 0 || used < l.turns()
+	return len(l.queues[c].running) == 0 || used < l.turns()
+}
+
+// farSmaller is the ratio of sizes from which work starts without a free turn. At most three such steps lie between Long and maxSize.
+const farSmaller = 32
+
+// overtakes reports whether work is far smaller than all that runs in q.
+func (q *queue) overtakes(size int64) bool {
+	return len(q.running) > 0 && size*farSmaller <= slices.Min(q.running)
 }
 
 // start begins a turn. The caller holds l.mu.
 func (l *Limiter) start(q *queue, size int64, waited time.Duration) {
-	q.running++
+	q.running = append(q.running, size)
 	q.clock += 1 + size/int64(len(q.waiting)+1)
 	l.noteWait(q, waited)
 }

@@ -32,8 +32,8 @@ func withBench(t *testing.T, turns int, test func(b *bench)) {
 		b.drain()
 		b.wg.Wait()
 		for p, q := range b.queues {
-			if q.running != 0 || len(q.waiting) != 0 {
-				t.Errorf("class %s ends with %d turns and %d waiters, want none", Class(p), q.running, len(q.waiting))
+			if len(q.running) != 0 || len(q.waiting) != 0 {
+				t.Errorf("class %s ends with %d turns and %d waiters, want none", Class(p), len(q.running), len(q.waiting))
 			}
 		}
 	})
@@ -136,8 +136,8 @@ func TestClasses(t *testing.T) {
 func TestSmallWorkGoesFirst(t *testing.T) {
 	withBench(t, 1, func(b *bench) {
 		b.ask(Read, Long, "first")
-		b.ask(Read, 100*Long, "large1")
-		b.ask(Read, 100*Long, "large2")
+		b.ask(Read, 30*Long, "large1")
+		b.ask(Read, 30*Long, "large2")
 		b.ask(Read, 10*Long, "medium")
 		b.ask(Read, Long, "small")
 		if got, want := b.drain(), "first small medium large1 large2"; got != want {
@@ -149,7 +149,7 @@ func TestSmallWorkGoesFirst(t *testing.T) {
 // TestLargeWorkIsNotStarved keeps small work waiting at all times. With an even share of the core, the large work would end after
 // each of the others had run as often as it is larger.
 func TestLargeWorkIsNotStarved(t *testing.T) {
-	const others, times = 4, 50
+	const others, times = 4, 30
 	withBench(t, 1, func(b *bench) {
 		for i := range others {
 			b.ask(Read, Long, fmt.Sprint("early", i))
@@ -164,6 +164,34 @@ func TestLargeWorkIsNotStarved(t *testing.T) {
 			t.Errorf("%d small computations went first, want %d to %d", passed, times, (others+1)*times)
 		}
 	})
+}
+
+func TestHugeWorkBlocksNoSmallWork(t *testing.T) {
+	withBench(t, 1, func(b *bench) {
+		b.ask(Read, 1000*Long, "huge1")
+		b.ask(Read, 1000*Long, "huge2")
+		b.ask(Read, 100*Long, "large")
+		b.ask(Read, 2*Long, "small1")
+		b.ask(Read, 2*Long, "small2")
+		b.wantRunning("huge1 small1")
+		b.end("small1")
+		b.wantRunning("huge1 small2")
+		b.end("huge1")
+		b.end("small2")
+		b.wantRunning("large")
+	})
+}
+
+func TestHugeWorkExtendsTheDeadline(t *testing.T) {
+	for size, want := range map[int]bool{Long: false, huge: true} {
+		withBench(t, 1, func(b *bench) {
+			d := WithDeadline(b.Admit(b.t.Context(), Read), time.Now().Add(time.Second), time.Now().Add(time.Minute))
+			defer d.Cancel()
+			if err := Run(d, size, func() {}); err != nil || d.Extended() != want {
+				t.Errorf("Run of %d bytes = %v, and Extended = %t; want %t", size, err, d.Extended(), want)
+			}
+		})
+	}
 }
 
 func TestRequestKeepsItsPlace(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 const (
 	// Long is the size in bytes from which work takes a turn. Encoding that much takes about a third of a millisecond.
 	Long = 32 << 10
+	// huge is the size from which work may outlast the first deadline of a call even if it does not wait.
+	huge = 16 << 20
 	// Record is the size that one row of a table counts as, for work that goes through rows.
 	Record = 256
 	// Decoding is the size that one byte counts as, for work that decodes it.
@@ -92,7 +94,10 @@ func Run(ctx context.Context, size int, work func()) error {
 			if err := r.limiter.acquire(ctx, r, c, int64(size)); err != nil {
 				return fault.With(fault.Unavailable, err)
 			}
-			defer r.limiter.release(c)
+			defer r.limiter.release(c, int64(size))
+			if size >= huge {
+				Extend(ctx)
+			}
 		}
 	}
 	work()

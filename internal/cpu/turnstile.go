@@ -7,17 +7,22 @@ import (
 	"time"
 )
 
-// trusted is how long tasks skip an empty Turnstile after one has passed it. A yield may wake a thread, which would add several
-// percent to the cost of a small request.
-const trusted = 4 * time.Millisecond
+// A yield costs several percent of a small request, so tasks skip a Turnstile while the run queue is known to be short.
+const (
+	// trusted is how long after the beginning of a completed yield tasks may skip. After half of it, one task renews that proof.
+	trusted = 8 * time.Millisecond
+	// crowd is the number of tasks in a Turnstile from which nobody may overtake them.
+	crowd = 64
+)
 
 // Turnstile lets a crowd of tasks into Go's run queue a few at a time. A task takes a slot, yields, and releases the slot. It thus
 // leaves only when all goroutines that were runnable have had a processor. The rest of the crowd is parked meanwhile, so nothing
 // else queues behind it. No slot is held while a task works or waits for anything but a processor.
 type Turnstile struct {
-	slots  chan struct{}
-	born   time.Time
-	passed atomic.Int64 // when the last task left, as a duration since born
+	slots   chan struct{}
+	inside  atomic.Int64 // tasks that hold a slot or wait for one
+	born    time.Time
+	yielded atomic.Int64 // when the last completed yield began, as a duration since born
 }
 
 // NewTurnstile returns a Turnstile with a slot for each core.
@@ -32,16 +37,26 @@ func newTurnstile(slots int) *Turnstile {
 // A long wait extends the deadline of ctx, as a wait for a turn does. A short one is too common for that, since the deadline must
 // still find a server that hangs.
 func (t *Turnstile) Pass(ctx context.Context) {
-	if len(t.slots) == 0 && time.Since(t.born)-time.Duration(t.passed.Load()) < trusted {
+	if t.maySkip() {
 		return
 	}
-	if len(t.slots) == cap(t.slots) {
+	if t.inside.Add(1) > int64(cap(t.slots)) {
 		if at, latest, _ := Deadlines(ctx); at.Before(latest) {
 			defer time.AfterFunc(time.Until(at)/4, func() { Extend(ctx) }).Stop()
 		}
 	}
 	t.slots <- struct{}{}
+	began := time.Since(t.born)
 	runtime.Gosched()
-	t.passed.Store(int64(time.Since(t.born)))
+	t.yielded.Store(int64(began))
+	t.inside.Add(-1)
 	<-t.slots
+}
+
+func (t *Turnstile) maySkip() bool {
+	age, inside := time.Since(t.born)-time.Duration(t.yielded.Load()), t.inside.Load()
+	if inside == 0 {
+		return age < trusted/2
+	}
+	return age < trusted && inside < crowd
 }

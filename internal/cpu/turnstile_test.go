@@ -12,9 +12,7 @@ import (
 // TestTurnstileParksACrowd occupies the only slot, as a task does while the run queue is long.
 func TestTurnstileParksACrowd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const crowd = 100
 		gate := newTurnstile(1)
-		gate.Pass(t.Context()) // a recent pass must not let the crowd through
 		gate.slots <- struct{}{}
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -48,6 +46,7 @@ func TestOnlyALongWaitAtTheTurnstileExtends(t *testing.T) {
 	for wait, want := range map[time.Duration]bool{100 * time.Millisecond: false, 5 * time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {
 			gate := newTurnstile(1)
+			gate.inside.Add(1)
 			gate.slots <- struct{}{}
 			time.AfterFunc(wait, func() { <-gate.slots })
 			d := WithDeadline(t.Context(), time.Now().Add(time.Second), time.Now().Add(time.Minute))
@@ -55,6 +54,26 @@ func TestOnlyALongWaitAtTheTurnstileExtends(t *testing.T) {
 			gate.Pass(d)
 			if d.Extended() != want || d.Err() != nil {
 				t.Errorf("after a wait of %v: Extended = %t, Err = %v; want %t and no error", wait, d.Extended(), d.Err(), want)
+			}
+		})
+	}
+}
+
+func TestTurnstileIsSkippedWhileTheQueueIsShort(t *testing.T) {
+	for _, c := range []struct {
+		age    time.Duration
+		inside int64
+		want   bool
+	}{
+		{0, 0, true}, {trusted / 2, 0, false}, {trusted / 2, 1, true}, {trusted, 1, false}, {0, crowd - 1, true}, {0, crowd, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			gate := newTurnstile(1)
+			gate.Pass(t.Context())
+			time.Sleep(c.age)
+			gate.inside.Store(c.inside)
+			if got := gate.maySkip(); got != c.want {
+				t.Errorf("maySkip %v after a yield, with %d tasks inside = %t, want %t", c.age, c.inside, got, c.want)
 			}
 		})
 	}

@@ -2,6 +2,7 @@ package filter
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -30,15 +31,22 @@ type Filter[T any] struct {
 	// guarded returns a slower evaluator that first checks that each path element exists, or nil
 	// if it cannot be built. It is built lazily, the first time eval fails.
 	guarded func() *bexpr.Evaluator
+	// request is set for a long expression from Compile. Its matches can take seconds, so they end when the request is canceled.
+	request context.Context
 }
 
 // New compiles an expression for values of type T; "" returns a nil filter.
 func New[T any](expr string) (*Filter[T], error) { return newFilter[T](expr, nil) }
 
 // Compile is like New for the expression of a request. A long expression waits for a turn, because each byte costs about as much to
-// parse as a record costs to encode.
+// parse as a record costs to encode. The filter is valid only until ctx is canceled.
 func Compile[T any](ctx context.Context, expr string) (*Filter[T], error) {
-	return cpu.Compute(ctx, min(len(expr), maxLength)*cpu.Record, func() (*Filter[T], error) { return New[T](expr) })
+	size := min(len(expr), maxLength) * cpu.Record
+	f, err := cpu.Compute(ctx, size, func() (*Filter[T], error) { return New[T](expr) })
+	if err == nil && size >= cpu.Long {
+		f.request = ctx
+	}
+	return f, err
 }
 
 func newFilter[T any](expr string, redirect Redirect) (*Filter[T], error) {
@@ -64,7 +72,7 @@ func newFilter[T any](expr string, redirect Redirect) (*Filter[T], error) {
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "Failed to create boolean expression evaluator: %w", err)
 	}
-	return &Filter[T]{eval, sync.OnceValue(func() *bexpr.Evaluator {
+	return &Filter[T]{eval: eval, guarded: sync.OnceValue(func() *bexpr.Evaluator {
 		guarded, err := compile(true)
 		if err != nil {
 			return nil // the guarded form became too long; the caller reports the first error
@@ -77,6 +85,9 @@ func newFilter[T any](expr string, redirect Redirect) (*Filter[T], error) {
 func (f *Filter[T]) Match(v T) (bool, error) {
 	if f == nil {
 		return true, nil
+	}
+	if f.request != nil && errors.Is(f.request.Err(), context.Canceled) {
+		return false, fault.With(fault.Unavailable, context.Cause(f.request))
 	}
 	ok, err := f.eval.Evaluate(v)
 	if err != nil {
