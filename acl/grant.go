@@ -64,12 +64,16 @@ func (g *Grants) add(p *Policy) {
 // Authorizer compiles the policies that apply in datacenter. It fails if one is invalid,
 // because skipping that policy could drop a deny rule.
 func (g Grants) Authorizer(datacenter string, o Options) (*Authorizer, error) {
+	return g.authorizer(datacenter, o, (*Policy).Parse)
+}
+
+func (g Grants) authorizer(datacenter string, o Options, parse func(*Policy) (*Rules, error)) (*Authorizer, error) {
 	var all []*Rules
 	for _, p := range g.Policies {
 		if !p.AppliesIn(datacenter) {
 			continue
 		}
-		r, err := p.Parse()
+		r, err := parse(p)
 		if err != nil {
 			return nil, fmt.Errorf("policy %q: %w", p.Name, err)
 		}

@@ -15,7 +15,8 @@ type RemoteRights struct {
 	policies        []*Policy
 	options         Options
 	global, machine bool
-	limited         bool     // a policy applies only in some datacenters
+	limited         bool // a policy applies only in some datacenters
+	compiler        Compiler
 	compiled        sync.Map // of *Principal, by datacenter; used only if limited is set
 }
 
@@ -55,12 +56,11 @@ func (r *RemoteRights) compile(datacenter string) (*Principal, error) {
 	if known, ok := r.compiled.Load(datacenter); ok {
 		return known.(*Principal), nil
 	}
-	grants := Grants{Policies: r.policies}
-	a, err := grants.Authorizer(datacenter, r.options)
+	a, fingerprint, err := r.compiler.Compile(Grants{Policies: r.policies}, datacenter, r.options)
 	if err != nil {
 		return nil, err
 	}
-	rules := &Principal{Authorizer: a, Rules: grants.Fingerprint(datacenter)}
+	rules := &Principal{Authorizer: a, Rules: fingerprint}
 	r.compiled.Store(datacenter, rules)
 	return rules, nil
 }

@@ -55,8 +55,9 @@ type Ask func(ctx context.Context, secret string) (*Resolution, error)
 
 // Resolver maps token secrets to principals and caches the results. It is safe for concurrent use.
 type Resolver struct {
-	cfg   ResolverConfig
-	fetch Ask
+	cfg      ResolverConfig
+	fetch    Ask
+	compiler Compiler
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -275,13 +276,12 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error)
 }
 
 func (r *Resolver) newPrincipal(secret string, said *Resolution) (*Principal, error) {
-	g := Grants{Policies: said.Policies}
-	a, err := g.Authorizer(r.cfg.Datacenter, r.cfg.Options)
+	a, rules, err := r.compiler.Compile(Grants{Policies: said.Policies}, r.cfg.Datacenter, r.cfg.Options)
 	if err != nil {
 		return nil, fault.With(fault.Denied, err)
 	}
 	return &Principal{
-		Authorizer: a, Accessor: said.Accessor, Name: said.Name, Ends: said.Ends, Rules: g.Fingerprint(r.cfg.Datacenter),
+		Authorizer: a, Accessor: said.Accessor, Name: said.Name, Ends: said.Ends, Rules: rules,
 		Remote: NewRemoteRights(secret, said, r.cfg.Options), resolved: said,
 	}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/capability"
@@ -30,7 +31,7 @@ func (s *Ops) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rpc.
 	if err := s.preparePolicy(&p, in.Restore); err != nil {
 		return nil, err
 	}
-	warnings, err := s.admitRules(&p)
+	warnings, err := s.admitRules(ctx, &p)
 	if err != nil {
 		return nil, err
 	}
@@ -42,8 +43,12 @@ func (s *Ops) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rpc.
 }
 
 // admitRules checks that all servers can parse the rules of p. It returns warnings for the parts of the rules that have no effect.
-func (s *Ops) admitRules(p *acl.Policy) (warnings warning.List, err error) {
-	rules, err := acl.Parse(p.Rules)
+func (s *Ops) admitRules(ctx context.Context, p *acl.Policy) (warnings warning.List, err error) {
+	const parsing = 32 // the size that one byte of rules counts as
+	var rules *acl.Rules
+	if err := cpu.Run(ctx, len(p.Rules)*parsing, func() { rules, err = acl.Parse(p.Rules) }); err != nil {
+		return nil, err
+	}
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "Failed to parse ACL rules: %w", err)
 	}

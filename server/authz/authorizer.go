@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
@@ -52,6 +53,7 @@ type Authorizer struct {
 	cfg          Config
 	store        *store.Store
 	primary      *acl.Resolver // optional; nil if the state has all tokens
+	compiler     acl.Compiler
 	cache        identityCache
 	remote       identityCache // rules compiled for remote datacenters, keyed by fingerprint
 	policy       atomic.Pointer[defaultPolicy]
@@ -167,15 +169,16 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 			return nil, err
 		}
 		grants := token.Grants(now)
-		auth, err := grants.Authorizer(r.cfg.Datacenter, r.cfg.Options)
+		auth, rules, err := r.compiler.Compile(grants, r.cfg.Datacenter, r.cfg.Options)
 		if err != nil {
 			return nil, fault.Newf(fault.Denied,
 				"could not evaluate the rules of the token with AccessorID '%s': %w", token.AccessorID, err)
 		}
 		said := &acl.Resolution{Accessor: token.AccessorID, Policies: grants.Policies, Global: !token.Local}
 		remote := acl.NewRemoteRights(secret, said, r.cfg.Options)
-		b = &Identity{token, auth.WithDefault(stamp.policy.allow), grants.Fingerprint(r.cfg.Datacenter), grants.Policies, remote}
+		b = &Identity{token, auth.WithDefault(stamp.policy.allow), rules, grants.Policies, remote}
 		r.cache.put(stamp, secret, b)
+		cpu.Pace(ctx) // a crowd may have waited for the compiler
 	}
 	if b.Token.Expired(time.Now()) {
 		return nil, acl.ErrNoToken()

@@ -76,13 +76,12 @@ func (r *Authorizer) SubscriberFilter(ctx context.Context, secret string) (view.
 
 // FilterOf returns the name filter for a token, from an earlier reply of the primary datacenter.
 func (r *Authorizer) FilterOf(said *acl.Resolution) (view.Filter, error) {
-	grants := acl.Grants{Policies: said.Policies}
-	a, err := grants.Authorizer(r.cfg.Datacenter, r.cfg.Options)
+	a, rules, err := r.compiler.Compile(acl.Grants{Policies: said.Policies}, r.cfg.Datacenter, r.cfg.Options)
 	blocked := r.store.State().ACLs(nil).Block(said.Accessor) != nil
 	if err != nil || blocked || (said.Ends != nil && !time.Now().Before(*said.Ends)) {
 		return view.Filter{}, view.ErrNoToken
 	}
-	return nameFilter(a.WithDefault(r.policy.Load().allow), grants.Fingerprint(r.cfg.Datacenter), said.Accessor == acl.AnonymousID), nil
+	return nameFilter(a.WithDefault(r.policy.Load().allow), rules, said.Accessor == acl.AnonymousID), nil
 }
 
 // MayShare reports whether this server may relay a remote datacenter's names to a subscriber with a different token. own is the
@@ -142,7 +141,7 @@ func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*
 	rules := grants.Fingerprint(datacenter)
 	there := r.remote.get(version{}, rules) // no version needed: the fingerprint determines the entry
 	if there == nil {
-		auth, err := grants.Authorizer(datacenter, acl.Options{})
+		auth, _, err := r.compiler.Compile(grants, datacenter, acl.Options{})
 		if err != nil {
 			return nil, fault.With(fault.Denied, err)
 		}
