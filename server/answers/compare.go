@@ -12,6 +12,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/preview"
@@ -35,6 +36,7 @@ func each(ctx context.Context, n int, visit func(context.Context, int)) error {
 	for first := range min(n, workers) {
 		wg.Go(func() {
 			for i := first; i < n && ctx.Err() == nil; i += workers {
+				cpu.Pace(ctx) // the workers are there for remote lookups, but most names only compute
 				visit(remote, i)
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
@@ -19,7 +20,9 @@ import (
 // services lists the services that d affects. Stranded returns the number of these names, and the first few that the token may
 // read.
 func (r *Resolver) Stranded(ctx context.Context, d *catalog.Drain, services []string) (count int, listed []string, err error) {
-	next, err := r.state.Assume(func(tx *state.Txn) error { return tx.StartDrain(d, false) })
+	next, err := cpu.Compute(ctx, cpu.Rows(r.state.Rows().Catalog(), ""), func() (*state.State, error) {
+		return r.state.Assume(func(tx *state.Txn) error { return tx.StartDrain(d, false) })
+	})
 	if err != nil {
 		return 0, nil, err
 	}
@@ -28,13 +31,19 @@ func (r *Resolver) Stranded(ctx context.Context, d *catalog.Drain, services []st
 
 // StrandedBy is like Stranded for a drain that has started.
 func (r *Resolver) StrandedBy(ctx context.Context, d *catalog.Drain, services []string) (count int, listed []string, err error) {
-	set := nameSet{}
-	r.collect(set, Scope{Services: services})
-	for _, service := range services { // the preview has a row for each of these
-		delete(set, catalog.Fold(service)+".service."+r.domain)
-		r.collectPorts(set, catalog.Fold(service))
+	var names []authdns.Name
+	err = cpu.Run(ctx, cpu.Rows(r.state.Rows().Catalog(), ""), func() {
+		set := nameSet{}
+		r.collect(set, Scope{Services: services})
+		for _, service := range services { // the preview has a row for each of these
+			delete(set, catalog.Fold(service)+".service."+r.domain)
+			r.collectPorts(set, catalog.Fold(service))
+		}
+		names = set.sorted()
+	})
+	if err != nil {
+		return 0, nil, err
 	}
-	names := set.sorted()
 	stranded := make([]bool, len(names))
 	givesOut := func(c steer.Choice) bool {
 		return slices.ContainsFunc(c.Used, func(t steer.Target) bool {
@@ -54,11 +63,13 @@ func (r *Resolver) StrandedBy(ctx context.Context, d *catalog.Drain, services []
 		}
 	}
 	for _, service := range services {
+		cpu.Pace(ctx)
 		for _, subset := range r.drainedSubsets(d, service) {
 			add("subset "+subset+" of "+service, r.v.QuotesService(service))
 		}
 	}
 	for _, service := range slices.Sorted(maps.Keys(r.Dependents(services))) {
+		cpu.Pace(ctx)
 		if givesOut(r.chooseRedirectedHere(ctx, service)) {
 			add(service+" as asked from other datacenters", r.v.QuotesService(service))
 		}

@@ -3,11 +3,13 @@ package drainops
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/capability"
@@ -42,9 +44,13 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 	if err != nil {
 		return nil, err
 	}
-	effects := s.effects(d)
+	var effects []catalog.DrainEffect
+	var warnings warning.List
+	err = cpu.Run(ctx, cpu.Rows(s.Store.State().Rows().Catalog(), ""), func() { effects, warnings = s.effects(d), s.warnings(d) })
+	if err != nil {
+		return nil, err
+	}
 	p := catalog.DrainPreview{Datacenter: s.Config.Datacenter, Affected: len(effects)}
-	warnings := s.warnings(d)
 	services := make([]string, len(effects))
 	for i, e := range effects {
 		services[i] = e.Service
@@ -58,6 +64,9 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 		warnings.Addf("drain: not all tags, records and prepared queries were checked: %s", err)
 	}
 	wg.Wait()
+	if errors.Is(ctx.Err(), context.Canceled) { // some services have no outcome
+		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
+	}
 	order := []catalog.DrainOutcome{
 		catalog.DrainNowhere, catalog.DrainUnknown, catalog.DrainMoves, catalog.DrainPartly, catalog.DrainStays,
 	}
@@ -129,17 +138,19 @@ func (s *Ops) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
 	return list
 }
 
-// predictAll sets the outcome of each effect.
+// predictAll sets the outcome of each effect, unless ctx is canceled.
 func (s *Ops) predictAll(ctx context.Context, v *authz.Filter, d *catalog.Drain, effects []catalog.DrainEffect) {
+	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	slots := make(chan struct{}, previewWorkers)
-	for i := range effects {
+	for i := 0; i < len(effects) && !errors.Is(caller.Err(), context.Canceled); i++ {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
+			cpu.Pace(ctx) // the workers are there for remote lookups, but most services only compute
 			if s.predict(ctx, v, d, &effects[i]); s.strandsMesh(ctx, d, effects[i].Service) {
 				effects[i].Outcome, effects[i].MovesTo = catalog.DrainNowhere, nil
 			}

@@ -347,7 +347,7 @@ func (s *Ops) ExecuteRemote(ctx context.Context, in *rpc.QueryRemoteRequest) (*r
 // datacenter explicitly.
 func (s *Ops) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecuteReply,
 	q *query.Query, connect bool, near string, spelled bool) (uint64, steer.Candidates) {
-	index, instances := s.CatalogState().ServiceInstances(ws, q.Service.Service, q.Service.Connect || connect)
+	index, instances := s.CatalogState().QueryInstances(ws, q.Service.Service, q.Service.Connect || connect)
 	steered, policy, drains := s.CatalogState().Steering(ws, q.Service.Service)
 	out.Service, out.DNS, out.Datacenter = q.Service.Service, q.DNS, s.Config.Datacenter
 	instances = authz.Readable(v, instances, v.Instance)

@@ -109,6 +109,16 @@ func (s *State) ServiceInstances(ws memdb.WatchSet, name string, connect bool) (
 	return index, instances
 }
 
+// QueryInstances is like ServiceInstances, for a read that DNS waits for. It joins a small service anew, because a look into the
+// cache waits while the garbage collector ends a cycle. On a busy machine that takes tens of milliseconds.
+func (s *State) QueryInstances(ws memdb.WatchSet, name string, connect bool) (uint64, []*catalog.Instance) {
+	const small = 64
+	if s.Rows().Service(name, connect) <= small {
+		return s.instances(ws, name, keyHealth, connect, instance)
+	}
+	return s.ServiceInstances(ws, name, connect)
+}
+
 // serviceVersion identifies the instances of a service at one index.
 type serviceVersion struct {
 	name  string
