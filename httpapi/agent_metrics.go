@@ -1,11 +1,13 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"strings"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
 )
 
@@ -15,8 +17,16 @@ const noPrometheus = "Prometheus is not enabled since its retention time is not 
 // metrics serves /v1/agent/metrics, either as a JSON summary of the last interval or in the
 // Prometheus format.
 func (s agentAPI) metrics(w http.ResponseWriter, r *http.Request) (any, error) {
+	// A scrape of a large catalog is long work. It cannot take a turn, because the collectors wait for locks.
+	select {
+	case s.scraping <- struct{}{}:
+		defer func() { <-s.scraping }()
+	case <-r.Context().Done():
+		return nil, fault.With(fault.Unavailable, context.Cause(r.Context()))
+	}
 	if !wantsPrometheus(r) {
-		return s.deps.Metrics.Summary(), nil
+		body, err := encode(r.Context(), s.deps.Metrics.Summary(), edge.Has(r, "pretty"))
+		return edge.Raw(body), err
 	}
 	if !s.deps.Metrics.Prometheus() {
 		return nil, edge.Failed(http.StatusUnsupportedMediaType, noPrometheus)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -78,13 +79,12 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, v any) {
 	}
 	edge.LimitWriting(w)
 	w.WriteHeader(status)
-	for ; len(body) > writeChunk; body = body[writeChunk:] {
-		if _, err := w.Write(body[:writeChunk]); err != nil {
+	for chunk := range slices.Chunk(body, writeChunk) {
+		cpu.Pace(ctx) // a crowd forms anew behind each lock and each raft commit, and writing is most of a small request's cost
+		if _, err := w.Write(chunk); err != nil {
 			return // the client has disconnected
 		}
-		cpu.Pace(ctx)
 	}
-	_, _ = w.Write(body)
 }
 
 // compress returns body, gzipped. Gzip writers are pooled because each takes about 1 MB.

@@ -123,7 +123,8 @@ type Server struct {
 	limiter    *connlimit.Limiter
 	bodies     bodies
 	headers    largeHeaders
-	zips       sync.Pool // pool of *gzip.Writer
+	zips       sync.Pool     // pool of *gzip.Writer
+	scraping   chan struct{} // held while the metrics are collected for a request
 
 	encodedInstances edge.ResponseCache[catalog.Instance]
 	encodedNodes     edge.ResponseCache[catalog.Node]
@@ -141,7 +142,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{deps: deps, log: deps.Log, warningLog: connlimit.NewRate(warningRate, warningBurst)}
+	s := &Server{deps: deps, log: deps.Log, warningLog: connlimit.NewRate(warningRate, warningBurst), scraping: make(chan struct{}, 1)}
 	s.Base = &edge.Base{
 		Caller: deps.Caller, Guard: deps.Guard, ReviewTokens: deps.ReviewTokens, Settings: func() edge.Settings { return s.config().Settings },
 	}

@@ -148,7 +148,10 @@ func together(ctx context.Context, limit time.Duration, steps ...func(context.Co
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, step := range steps {
-		wg.Go(func() { step(ctx) })
+		wg.Go(func() {
+			cpu.Pace(ctx)
+			step(ctx)
+		})
 	}
 	wg.Wait()
 }

@@ -37,9 +37,9 @@ type incomingMessage struct {
 	err     error
 	trailer metadata.MD // set when the call has ended
 
-	// read is the context of the read that this message answers, or nil. Only such a reply waits for a turn to be decoded.
-	read     context.Context
-	blocking bool
+	// call is the context of the call that this message answers, or nil.
+	call context.Context
+	read bool // the call is a read, so its reply may wait for a turn
 }
 
 func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
@@ -65,14 +65,14 @@ func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok {
 		return c.decode(data, v)
 	}
-	if r.read == nil {
+	if r.call != nil { // one read of the connection can bring the replies to hundreds of calls
+		cpu.Pace(r.call)
+	}
+	if !r.read {
 		r.err = c.decode(data, r.body)
 		return nil
 	}
-	if r.blocking { // their replies come in crowds
-		cpu.Pace(r.read)
-	}
-	return cpu.Run(r.read, data.Len()*cpu.Decoding, func() { r.err = c.decode(data, r.body) })
+	return cpu.Run(r.call, data.Len()*cpu.Decoding, func() { r.err = c.decode(data, r.body) })
 }
 
 func (c grpcCodec) decode(data mem.BufferSlice, v any) error {

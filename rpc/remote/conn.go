@@ -133,17 +133,12 @@ func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
 func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 	channel := c.begin(method != pingMethod)
 	defer c.end()
-	req, rep := &outgoingMessage{body: in}, &incomingMessage{body: out}
-	if read := rpc.ReadOf(in); read != nil {
-		rep.read, rep.blocking = ctx, read.MinIndex > 0
-	}
+	req, rep := &outgoingMessage{body: in}, &incomingMessage{body: out, call: ctx, read: rpc.ReadOf(in) != nil}
 	err := c.invoke(outgoing(ctx), channel, pathPrefix+method, req, rep)
 	if err == nil && rep.err == nil {
 		return nil
 	}
-	if rep.blocking { // all of them fail at once when their server is lost
-		cpu.Pace(ctx)
-	}
+	cpu.Pace(ctx) // all calls fail at once when their server is lost
 	return explainUnknown(method, c.explain(ctx, err, req, rep))
 }
 
