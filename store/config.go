@@ -47,8 +47,8 @@ type Config struct {
 	// Autopilot is used until the replicated state contains an autopilot configuration.
 	Autopilot catalog.Autopilot
 
-	slowElection bool                  // for tests: a single server waits for its election timeout
-	segmentSize  int                   // size of a log segment file; tests use a small value
+	slowElection bool // for tests: a single server waits for its election timeout
+	segmentSize  int  // size of a log segment file; tests use a small value
 	// DiskFaults is for tests. It is called before each write to the raft log, and may hang or return an error.
 	DiskFaults func(op string) error
 }

@@ -62,6 +62,13 @@ func do(t *testing.T, c *caller, events keys.Events, method, target, body string
 				w.WriteHeader(under.Code)
 				v = under.Value
 			}
+			if encoded, ok := v.(*edge.EncodedResponse); ok {
+				body, err := encoded.JSON(r.Context())
+				if err != nil {
+					t.Error(err)
+				}
+				v = edge.Raw(body)
+			}
 			if raw, ok := v.(edge.Raw); ok {
 				_, err = w.Write(raw)
 			} else {
