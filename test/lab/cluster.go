@@ -25,8 +25,9 @@ type Cluster struct {
 	Nodes map[string]*Node
 	Order []string // the keys of Nodes, in order of definition
 
-	log   *sharedLog
-	hosts int
+	log    *sharedLog
+	hosts  int
+	routes []route
 
 	mu    sync.Mutex
 	names map[string]netip.Addr // the addresses of the host names
@@ -127,6 +128,7 @@ func (c *Cluster) Move(n *Node, ip string) {
 	defer c.mu.Unlock()
 	n.IP = ip
 	c.names[n.Key] = netip.MustParseAddr(ip)
+	c.applyRoutes(n)
 }
 
 // Lookup resolves the key of a machine.

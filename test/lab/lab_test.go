@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/test/harness"
+	"consul.internal/test/memnet"
 )
 
 func TestWaitEndsAtItsDeadline(t *testing.T) {
@@ -65,4 +66,21 @@ func TestCopyDiskKeepsContent(t *testing.T) {
 			t.Errorf("the copy of the file %s differs, with %d of %d bytes", name, len(got), len(want))
 		}
 	}
+}
+
+func TestPathKeepsCutsAndCoversLaterMachines(t *testing.T) {
+	Bubble(t, func(t *testing.T) {
+		s := NewSites(t, "1s1 2s1", nil)
+		s.Sever("1", "2")
+		s.Path("1", "2", Narrow())
+		s.Add(Spec{Key: "2c1"})
+		rule := func(from, to string) memnet.Rule { return s.Net.Rule(s.Nodes[from].IP, s.Nodes[to].IP) }
+		for _, n := range s.Nodes {
+			s.Net.Host(n.IP)
+		}
+		old, late, back := rule("1s1", "2s1"), rule("1s1", "2c1"), rule("2c1", "1s1")
+		if !old.Cut || late.Cut || late.Line == nil || late.Line != old.Line || late.Line == back.Line || rule("2s1", "2c1") != s.Rule {
+			t.Errorf("got the rules %+v, %+v and %+v; want one line for each direction, and a cut in the first", old, late, back)
+		}
+	})
 }

@@ -23,37 +23,49 @@ type Sites struct {
 // WithSites starts the agents, each with the given configuration, and runs test when they have settled.
 func WithSites(t *testing.T, keys string, hcl func(key string) string, test func(s *Sites)) {
 	Bubble(t, func(t *testing.T) {
-		s := newSites(t, keys, nil)
-		if hcl != nil {
-			s.configure(hcl)
-		}
-		s.start()
+		s := NewSites(t, keys, hcl)
+		s.Launch()
 		test(s)
 	})
+}
+
+// NewSites defines the agents of WithSites inside a Bubble. A test can then set a Path before it calls Launch.
+func NewSites(t *testing.T, keys string, hcl func(key string) string) *Sites {
+	s := newSites(t, keys, nil)
+	if hcl != nil {
+		s.configure(hcl)
+	}
+	return s
 }
 
 // WithLinks is like WithSites, with TLS and a gossip key. hubs names the server that each of some datacenters dials. Such a
 // datacenter can open no other connection than to the server ports of that hub, and nobody can connect to it.
 func WithLinks(t *testing.T, keys string, hubs map[string]string, test func(s *Sites), hcl ...func(key string) string) {
 	Bubble(t, func(t *testing.T) {
-		s := newSites(t, keys, hubs)
-		ca, caPEM := LongAuthority(t)
-		for key, n := range s.Nodes {
-			role := tlsx.Client
-			if n.Server {
-				role = tlsx.Server
-			}
-			n.Args = append(n.Args, "-hcl="+Secure(t, ca, caPEM, role, "dc"+key[:1]))
-		}
-		for _, more := range hcl {
-			s.configure(more)
-		}
-		for dc, hub := range hubs {
-			s.onlyDials(dc, hub[:1], hubs)
-		}
-		s.start()
+		s := NewLinks(t, keys, hubs, hcl...)
+		s.Launch()
 		test(s)
 	})
+}
+
+// NewLinks is like NewSites for WithLinks.
+func NewLinks(t *testing.T, keys string, hubs map[string]string, hcl ...func(key string) string) *Sites {
+	s := newSites(t, keys, hubs)
+	ca, caPEM := LongAuthority(t)
+	for key, n := range s.Nodes {
+		role := tlsx.Client
+		if n.Server {
+			role = tlsx.Server
+		}
+		n.Args = append(n.Args, "-hcl="+Secure(t, ca, caPEM, role, "dc"+key[:1]))
+	}
+	for _, more := range hcl {
+		s.configure(more)
+	}
+	for dc, hub := range hubs {
+		s.onlyDials(dc, hub[:1], hubs)
+	}
+	return s
 }
 
 func newSites(t *testing.T, keys string, hubs map[string]string) *Sites {
@@ -74,9 +86,9 @@ func newSites(t *testing.T, keys string, hubs map[string]string) *Sites {
 	return s
 }
 
-// start starts all agents, and waits until they have settled. If the secondaries may replicate, it also waits for their first copies,
+// Launch starts all agents, and waits until they have settled. If the secondaries may replicate, it also waits for their first copies,
 // so that a test can take the primary away at once.
-func (s *Sites) start() {
+func (s *Sites) Launch() {
 	s.T.Helper()
 	s.Up(s.Order...)
 	s.Settle()

@@ -256,7 +256,11 @@ func (n *Net) handshake(path pair, port uint16) (there, back time.Duration, pass
 			return 0, 0, false
 		}
 	}
-	return n.rule(path).latency(&n.link(path).streams), n.rule(path.back()).latency(&n.link(path.back()).streams), true
+	oneWay := func(w pair) time.Duration {
+		r := n.rule(w)
+		return r.Line.backlog(time.Now()) + r.latency(&n.link(w).streams)
+	}
+	return oneWay(path), oneWay(path.back()), true
 }
 
 var errBacklog = errors.New("backlog full")

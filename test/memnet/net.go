@@ -83,6 +83,15 @@ func (n *Net) SetRule(from, to string, r Rule) {
 	n.change(func() { n.rules[pair{parse(from), parse(to)}] = r })
 }
 
+// Shape is like SetRule, but a cut stays.
+func (n *Net) Shape(from, to string, r Rule) {
+	n.change(func() {
+		p := pair{parse(from), parse(to)}
+		r.Cut = r.Cut || n.rules[p].Cut
+		n.rules[p] = r
+	})
+}
+
 // SetLink sets the rule for both directions between a and b.
 func (n *Net) SetLink(a, b string, r Rule) {
 	n.change(func() {
@@ -155,7 +164,11 @@ func (n *Net) Retransmit() (waited bool) {
 	defer n.mu.Unlock()
 	for p := range n.pipes {
 		rule := n.rule(p.link)
-		soon := time.Now().Add(rule.Delay + rule.Jitter)
+		if rule.Line != nil && !n.held(p) && p.retry.After(time.Now()) {
+			p.retry, waited = time.Time{}, true
+			n.fill(rule.Line)
+		}
+		soon := time.Now().Add(rule.Line.backlog(time.Now()) + rule.Delay + rule.Jitter)
 		if n.held(p) || len(p.queue) == 0 || !p.last.After(soon) {
 			continue
 		}

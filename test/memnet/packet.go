@@ -96,10 +96,11 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	case rule.Cut || rule.Refuse || rule.NoPackets || n.drops[portPath{path, to.Port()}] || n.frozen(path):
 		link.count.PacketsCut++
 		return len(b), nil
-	case happens(&link.packets, rule.Loss):
+	case happens(&link.packets, rule.Loss) || rule.Line.full(time.Now()):
 		link.count.PacketsLost++
 		return len(b), nil
 	}
+	left := rule.Line.enter(len(b)+packetHeaders, time.Now())
 	peer, ok := find(n.hosts[path.to].packets, to)
 	if !ok || len(peer.queue) >= maxQueued {
 		link.count.PacketsLeft++
@@ -108,7 +109,7 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	n.order++
 	peer.put(packet{
 		data: append([]byte(nil), b...), from: from,
-		at: time.Now().Add(rule.latency(&link.packets)), order: n.order,
+		at: left.Add(rule.latency(&link.packets)), order: n.order,
 	})
 	return len(b), nil
 }

@@ -16,6 +16,8 @@ type Rule struct {
 	Refuse bool          // dials are refused, open streams are reset, packets vanish
 	// NoPackets makes packets vanish, and leaves streams alone.
 	NoPackets bool
+	// Line limits the bandwidth, unless it is nil.
+	Line *Line
 }
 
 const (
@@ -143,7 +145,7 @@ func nextRetry(sent, now time.Time) time.Time {
 // Counters holds traffic statistics for one direction between two hosts.
 type Counters struct {
 	Packets     int // packets sent, including those dropped
-	PacketsLost int // dropped by Rule.Loss
+	PacketsLost int // dropped by Rule.Loss or by a full Line
 	PacketsCut  int // dropped because of a cut, a refusal or an unknown host
 	PacketsLeft int // dropped because there was no listener or its queue was full
 	PacketBytes int64

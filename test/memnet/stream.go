@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -32,7 +33,7 @@ type segment struct {
 	data []byte
 	end  ending
 	sent time.Time
-	at   time.Time // arrival time; zero while stalled
+	at   time.Time // arrival time; zero while stalled or waiting for a Line
 }
 
 // pipe is one direction of a stream. Everything in it is guarded by Net.mu.
@@ -42,6 +43,7 @@ type pipe struct {
 	queue []segment
 	size  int       // bytes in queue
 	last  time.Time // arrival time of the latest segment, to preserve order
+	retry time.Time // after a cut, nothing enters a Line before this retransmission
 	deaf  bool      // the reader has closed, so further data is discarded
 	lost  bool      // see Net.Strand
 	// moved is shared by both directions of the stream, because a blocked writer waits both for
@@ -61,10 +63,14 @@ func (n *Net) send(p *pipe, s segment) {
 	}
 	now := time.Now()
 	s.sent = now
-	if !n.held(p) {
+	line := n.rule(p.link).Line
+	if line == nil && !n.held(p) {
 		s.at = p.arrival(now.Add(n.lateness(p.link)))
 	}
 	p.queue = append(p.queue, s)
+	if line != nil {
+		n.offer(line, p)
+	}
 	p.size += len(s.data)
 	count := &n.link(p.link).count
 	count.Segments++
@@ -84,6 +90,13 @@ func (p *pipe) arrival(at time.Time) time.Time {
 // release resumes stalled segments after a cut heals, starting at the sender's next
 // retransmission.
 func (n *Net) release(p *pipe, now time.Time) {
+	if line := n.rule(p.link).Line; line != nil {
+		if s := p.unsent(); s != nil && !slices.Contains(line.waiting, p) {
+			p.retry = nextRetry(s.sent, now)
+			n.offer(line, p)
+		}
+		return
+	}
 	var beat time.Time
 	for i := range p.queue {
 		s := &p.queue[i]
@@ -228,7 +241,7 @@ func (c *conn) Write(b []byte) (int, error) {
 		}
 		if room := window - c.out.size; room > 0 {
 			k := min(room, len(b)-done)
-			if c.net.rule(c.out.link).Loss > 0 {
+			if rule := c.net.rule(c.out.link); rule.Loss > 0 || rule.Line != nil {
 				k = min(k, mss)
 			}
 			c.net.record("tcp", c.local, c.remote, b[done:done+k])
