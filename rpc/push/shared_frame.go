@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/rpc/codec"
+	"consul.internal/rpc/pace"
 )
 
 // op is the type of a frame on a shared connection. A frame consists of an op, a session number as a varint, and a body. The
@@ -33,7 +34,7 @@ const (
 	opBeat                    // the heartbeat of all joined sessions; the body is their greatest age in milliseconds, and then a stamp
 	opEnd                     // ends a session; the body is an answer
 	opRetry                   // a request refused with answer.Watched may be retried; the body is the Request
-	opMark                    // asks for an opEcho, to measure queueing delay; see window
+	opMark                    // asks for an opEcho, to measure queueing delay; see pace.Window
 	opStamp                   // dates the following frames; the body is a stamp of clock.go
 	opProbed                  // answers an opProbe, with the opStamp before it
 )
@@ -49,7 +50,7 @@ const (
 	// maxRequest is the maximum size of an encoded Request.
 	maxRequest = 1 << 10
 	// partSize is how many bytes of content a session sends before the next session has its turn.
-	partSize = 8 << 10
+	partSize = pace.Piece
 	// maxUnread is the flow control limit of a session. The server starts no new event while the subscriber has this many unread
 	// bytes.
 	maxUnread = 512 << 10

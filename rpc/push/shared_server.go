@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
+	"consul.internal/rpc/pace"
 	"consul.internal/view"
 )
 
@@ -35,7 +36,7 @@ type sharedConn struct {
 	replies  []byte           // frames that the writer sends before any event
 	askBytes int              // size of the waiting Asks
 	drained  sync.Cond        // signals that askBytes has fallen
-	window   window
+	window   pace.Window
 }
 
 // serverSession is one session of a sharedConn.
@@ -125,7 +126,7 @@ func (c *sharedConn) read(ctx context.Context) error {
 	case f.op == opEcho:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if !c.window.echoed() {
+		if !c.window.Echoed() {
 			return errSharedFrame
 		}
 		notify.Signal(c.woken)

@@ -132,7 +132,7 @@ func (c *sharedConn) requeue(list []*serverSession) {
 			s.queued, c.ready = true, append(c.ready, s)
 		}
 	}
-	if c.window.open() {
+	if c.window.Open() {
 		notify.Signal(c.woken)
 	}
 }
@@ -215,7 +215,7 @@ func (c *sharedConn) begin(s *serverSession, e view.Event) error {
 func (c *sharedConn) appendPart(s *serverSession, r *round) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(s.content) > 0 && !c.window.open() {
+	if len(s.content) > 0 && !c.window.Open() {
 		return false
 	}
 	if !r.stamped && !c.greeted.IsZero() {
@@ -230,7 +230,7 @@ func (c *sharedConn) appendPart(s *serverSession, r *round) bool {
 		s.head, s.content, s.joined = nil, nil, false
 	}
 	r.buf = f.append(r.buf)
-	if c.window.sent(len(f.body)) {
+	if c.window.Sent(len(f.body)) {
 		r.buf = sharedFrame{op: opMark}.append(r.buf)
 	}
 	return true
