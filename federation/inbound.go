@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
@@ -48,10 +49,8 @@ func (h inbound) forward(ctx context.Context, id, method string, in, out any) er
 	if err != nil {
 		return err
 	}
-	if shared := withShare(ctx, forwardShare); shared != nil {
-		defer shared.Cancel()
-		ctx = shared
-	}
+	ctx, cancel := deadline.WithShare(ctx, forwardShare)
+	defer cancel()
 	if op := h.r.deps.Contract[method]; op.Idempotent && !waits(in) {
 		led, done := h.r.whileLeads(ctx, id)
 		defer done()

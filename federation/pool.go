@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
 )
@@ -22,8 +23,9 @@ type pool struct {
 	listed atomic.Pointer[map[string]Server] // the current servers by node ID; set by retain
 
 	mu      sync.Mutex
-	conns   map[string]*remote.Conn // by node ID
-	retired []*remote.Conn          // removed connections that may still have calls in progress
+	conns   map[string]*remote.Conn        // by node ID
+	trips   map[string]*roundtrip.Estimate // to remote servers, by Server.key
+	retired []*remote.Conn                 // removed connections that may still have calls in progress
 	closed  bool
 }
 
@@ -40,7 +42,7 @@ func (p *pool) get(sv Server) (*remote.Conn, error) {
 		}
 		p.drop(sv.ID, true)
 	}
-	c, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr, WAN: sv.Datacenter != p.own,
+	c, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr, Trip: p.tripLocked(sv),
 		LastHeard: func() time.Time { return p.shared.LastHeard(sv.key()) },
 		Extends:   func() bool { return p.latest(sv).Extends },
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
@@ -51,6 +53,20 @@ func (p *pool) get(sv Server) (*remote.Conn, error) {
 	}
 	p.conns[sv.ID] = c
 	return c, nil
+}
+
+// trip returns the round trip to sv, or nil if sv is in the local datacenter.
+func (p *pool) trip(sv Server) *roundtrip.Estimate {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.tripLocked(sv)
+}
+
+func (p *pool) tripLocked(sv Server) *roundtrip.Estimate {
+	if sv.Datacenter != p.own && p.trips[sv.key()] == nil {
+		p.trips[sv.key()] = new(roundtrip.Estimate)
+	}
+	return p.trips[sv.key()]
 }
 
 // latest returns the current record of sv. A pooled connection needs it when redialing, because the server may have been upgraded
@@ -72,6 +88,13 @@ func (p *pool) retain(servers map[string]Server) {
 			p.drop(id, ok)
 		}
 	}
+	trips := make(map[string]*roundtrip.Estimate, len(p.trips))
+	for _, sv := range servers {
+		if trip := p.trips[sv.key()]; trip != nil {
+			trips[sv.key()] = trip
+		}
+	}
+	p.trips = trips
 	var still []*remote.Conn
 	for _, c := range p.retired {
 		if !c.Closed() {

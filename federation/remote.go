@@ -3,9 +3,12 @@ package federation
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc/remote"
 	"go.uber.org/zap"
 )
@@ -81,16 +84,16 @@ func (r *Router) callRemote(ctx context.Context, dc string, t *task, hop int) er
 func (r *Router) forwardRemote(ctx context.Context, dc, method string, in, out any) error {
 	r.deps.Logger.Debug("forwarding a call to another datacenter", zap.String("method", method),
 		zap.String("datacenter", dc), zap.Int("hop", remote.Hop(ctx)))
-	t := newTask(r.deps.Contract[method], method, in, out, 0)
+	t := newTask(r.deps.Contract[method], method, in, out, r.cfg.HoldTimeout)
 	t.remote = true
-	if deadline, ok := ctx.Deadline(); ok && !t.blocking {
+	if at, ok := ctx.Deadline(); ok && !t.blocking {
 		each, all := relayShare, 2*relayShare
 		if r.continuesChain(dc, remote.Hop(ctx)) {
 			each, all = chainShare, chainShare
 		}
-		t.bound = time.Duration(float64(time.Until(deadline)) * each)
-		shared := withShare(ctx, all)
-		defer shared.Cancel()
+		t.bound, t.longest = time.Duration(float64(time.Until(at))*each), time.Until(at)
+		shared, cancel := deadline.WithShare(ctx, all)
+		defer cancel()
 		ctx = shared
 	}
 	err := r.callRemote(ctx, dc, t, remote.Hop(ctx))
@@ -101,7 +104,8 @@ func (r *Router) forwardRemote(ctx context.Context, dc, method string, in, out a
 }
 
 // probe pings remote servers in the background. New servers are pinged once, so that the first
-// call need not discover that they are down. Failed servers are pinged until they recover.
+// call need not discover that they are down. Failed servers are pinged until they recover, and far ones
+// whenever their round trip is due to be measured.
 func (r *Router) probe() {
 	tick := time.NewTimer(0)
 	defer tick.Stop()
@@ -118,7 +122,7 @@ func (r *Router) probe() {
 			list, r.unprobed = r.unprobed, nil
 			r.mu.Unlock()
 		case <-tick.C:
-			list = r.failedRemote()
+			list = r.dueForPing()
 		}
 		for _, sv := range list {
 			r.startProbe(sv)
@@ -150,13 +154,14 @@ func (r *Router) hasRemote() bool {
 	return len(r.sets) > 1
 }
 
-func (r *Router) failedRemote() (list []Server) {
+func (r *Router) dueForPing() (list []Server) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, set := range r.sets {
 		if set.remote {
-			_, silent := set.split()
+			alive, silent := set.split()
 			list = append(list, silent...)
+			list = append(list, slices.DeleteFunc(alive, func(sv Server) bool { return !r.pool.trip(sv).Due() })...)
 		}
 	}
 	return list
@@ -167,7 +172,7 @@ func (r *Router) probeServer(set *serverSet, sv Server) {
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, probeTimeout+roundtrip.MaxSlack) // the connection gives up earlier on a near server
 	defer cancel()
 	err = c.Ping(ctx)
 	if r.ctx.Err() == nil {

@@ -9,9 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
@@ -69,7 +70,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	r := &Router{
 		cfg: cfg, deps: deps, push: names, shared: names.NewPool(cfg.Heartbeat),
-		pool: pool{own: cfg.Datacenter, dial: deps.Dial, conns: map[string]*remote.Conn{}},
+		pool: pool{own: cfg.Datacenter, dial: deps.Dial, conns: map[string]*remote.Conn{}, trips: map[string]*roundtrip.Estimate{}},
 		sets: map[string]*serverSet{cfg.Datacenter: newServerSet(false)}, better: make(chan Server, 1),
 		newServers: make(chan struct{}, 1), probing: map[string]bool{},
 		relayHistory: relayHistory{
@@ -187,7 +188,7 @@ func (r *Router) Call(ctx context.Context, method string, in, out any) error {
 
 // retry repeats a call until it succeeds, fails permanently or reaches its deadline.
 func (r *Router) retry(ctx context.Context, dc string, t *task) error {
-	bounded := cpu.WithDeadline(ctx, t.began.Add(t.longest), t.began.Add(t.queued))
+	bounded := deadline.With(ctx, t.began.Add(t.longest), t.began.Add(t.queued))
 	defer bounded.Cancel()
 	for {
 		err := r.attempt(bounded, dc, t)

@@ -86,7 +86,7 @@ func (w route) onward(ctx context.Context) context.Context {
 	return remote.WithHop(ctx, w.nextHop(remote.Hop(ctx)))
 }
 
-// connect opens a stream or a session at one server by calling dial. It gives up after firstTry.
+// connect opens a stream or a session at one server by calling dial. It gives up after firstTry, plus the path's slack.
 func connect[S io.Closer](ctx context.Context, r *Router, w route, dial func(context.Context) (S, error)) (S, *link, error) {
 	life, cancel := context.WithCancelCause(ctx)
 	cluster := w.set.life
@@ -96,9 +96,10 @@ func connect[S io.Closer](ctx context.Context, r *Router, w route, dial func(con
 	unwatch := context.AfterFunc(cluster, func() { cancel(errReplaced) })
 	context.AfterFunc(life, func() { unwatch() })
 	began := time.Now()
-	late := time.AfterFunc(firstTry, func() { cancel(errTooLate) })
-	opened, err := dial(life)
-	if !late.Stop() && err == nil {
+	trip := r.pool.trip(w.server)
+	inTime := trip.AfterFunc(firstTry, func() { cancel(errTooLate) })
+	opened, err := dial(trip.Dialing(life))
+	if !inTime() && err == nil {
 		err = errors.Join(errTooLate, opened.Close())
 	}
 	if err != nil {

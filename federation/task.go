@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"time"
 
-	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
@@ -22,10 +22,12 @@ type task struct {
 	blocking   bool
 	hold       time.Duration
 	longest    time.Duration // maximum duration of the call
-	queued     time.Duration // replaces longest once the call has waited for a turn; see cpu.Deadline
+	queued     time.Duration // replaces longest once the call is extended; see deadline.Extend
 
 	until      time.Time     // deadline for finding a leader
 	bound      time.Duration // time limit for the next attempt
+	slack      time.Duration // the greatest grace that an attempt has got for a far path
+	renewed    bool          // until was set anew after an extended attempt
 	wait       time.Duration // backoff before the next round
 	waitMax    time.Duration
 	askAt      time.Time // when other servers may be tried again
@@ -54,7 +56,7 @@ func newTask(op rpc.Operation, method string, in, out any, hold time.Duration) *
 		t.longest = wait + wait/16 + hold + blockingSlack
 	}
 	t.queued = t.longest
-	if t.extensible() {
+	if !t.blocking { // the limit of a blocking query has room for turns and transfers
 		t.queued = rpc.MaxWait
 	}
 	return t
@@ -66,10 +68,6 @@ func (t *task) limit(longest time.Duration) {
 		t.longest, t.queued = min(t.longest, longest), min(t.queued, longest)
 	}
 }
-
-// extensible reports whether a wait for a turn lifts the call's short time limits. Writes wait for no turn at a server, and the
-// limit of a blocking query has room for the wait.
-func (t *task) extensible() bool { return t.read != nil && !t.blocking }
 
 // waits reports whether a request is a blocking query.
 func waits(in any) bool {
@@ -83,21 +81,20 @@ func (t *task) try(ctx context.Context, c rpc.Caller) error {
 	if t.blocking {
 		return t.block(ctx, c)
 	}
-	if !t.idempotent {
-		return t.note(c.Call(ctx, t.method, t.in, t.out))
+	began, limit := time.Now(), t.longest
+	if t.idempotent {
+		limit = t.bound
 	}
-	began := time.Now()
-	latest := began.Add(t.bound)
-	if t.extensible() {
-		latest = t.began.Add(t.queued)
-	}
-	bounded := cpu.WithDeadline(ctx, began.Add(t.bound), latest)
+	bounded := deadline.With(ctx, began.Add(limit), t.began.Add(t.queued))
 	defer bounded.Cancel()
 	err := c.Call(bounded, t.method, t.in, t.out)
-	if bounded.Extended() { // the time in the queue was no wait for a leader
-		t.until = time.Now().Add(t.hold)
+	if bounded.Extended() {
+		if !t.renewed { // the time in a queue or on the wire was no wait for a leader
+			t.until, t.renewed = time.Now().Add(t.hold), true
+		}
 		return t.note(err)
 	}
+	t.slack = max(t.slack, bounded.Grace())
 	// Detect a timeout. A remote call can time out early, because the forwarding server gives up after relayShare of t.bound.
 	if err != nil && (bounded.Err() != nil || (t.remote && time.Since(began) >= time.Duration(float64(t.bound)*relayShare))) {
 		t.bound *= 2 // the server may be slow or far away, not frozen
@@ -170,7 +167,7 @@ func (t *task) retryable(err error) bool {
 
 // noRoute reports whether the call should give up on reaching a remote datacenter.
 func (t *task) noRoute(err error) bool {
-	return t.remote && !t.leaderless && fault.Of(err) == fault.Unavailable && !t.blocking && time.Since(t.began) >= remoteHold
+	return t.remote && !t.leaderless && fault.Of(err) == fault.Unavailable && !t.blocking && time.Since(t.began) >= remoteHold+t.slack
 }
 
 // mayAsk reports whether servers other than the local one and the leader may be tried now. The
@@ -187,11 +184,11 @@ func (t *task) mayAsk() bool {
 
 // pause backs off before the next round. It reports false if t.until has passed or ctx is done.
 func (t *task) pause(ctx context.Context) bool {
-	now := time.Now()
-	if !now.Before(t.until) {
+	left := time.Until(t.until) + t.slack
+	if left <= 0 {
 		return false
 	}
-	timer := time.NewTimer(min(around(t.wait), t.until.Sub(now)))
+	timer := time.NewTimer(min(around(t.wait), left))
 	defer timer.Stop()
 	t.wait = min(t.wait*3/2, t.waitMax)
 	select {
@@ -230,17 +227,6 @@ func (t *task) timedOut() error {
 func expired(ctx context.Context) bool {
 	at, ok := ctx.Deadline()
 	return ctx.Err() != nil || (ok && !time.Now().Before(at))
-}
-
-// withShare returns a context that has a share of the time that ctx has left, or nil if ctx has no deadline.
-func withShare(ctx context.Context, share float64) *cpu.Deadline {
-	at, latest, ok := cpu.Deadlines(ctx)
-	if !ok {
-		return nil
-	}
-	now := time.Now()
-	part := func(end time.Time) time.Time { return now.Add(time.Duration(float64(end.Sub(now)) * share)) }
-	return cpu.WithDeadline(ctx, part(at), part(latest))
 }
 
 // canceled returns the error for a call that was canceled by its caller.

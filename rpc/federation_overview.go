@@ -11,7 +11,7 @@ var FederationOverview = Method[FederationOverviewRequest, condition.Overview]{
 	Name: "Operator.FederationOverview", Idempotent: true, Takes: 2 * OverviewWait,
 }
 
-// OverviewWait is how long FederationOverview waits for other servers. It allows for a new connection between continents.
+// OverviewWait is how long FederationOverview waits for other servers. It allows for a new connection to a near one; see WithTimeout.
 const OverviewWait = 1500 * time.Millisecond
 
 // FederationOverviewRequest asks for the state of the federation.

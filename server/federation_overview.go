@@ -29,7 +29,7 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 		out.Datacenters = nil
 		return out, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, rpc.OverviewWait)
+	ctx, cancel := rpc.WithTimeout(ctx, rpc.OverviewWait)
 	defer cancel()
 	var wg sync.WaitGroup
 	unanswered := make([]error, len(out.Datacenters))

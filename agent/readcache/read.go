@@ -7,6 +7,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
@@ -103,7 +104,7 @@ func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp) (err error) {
 // poll asks the servers, but leaves the read to the background if they are silent or slow.
 func (r *read[Req, Resp]) poll(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
 	if !r.isSilent(r.target) {
-		brief := cpu.WithDeadline(ctx, time.Now().Add(patience), time.Now().Add(rpc.MaxWait)) // a busy server is not silent
+		brief := deadline.With(ctx, time.Now().Add(patience), time.Now().Add(rpc.MaxWait)) // a busy server is not silent
 		defer brief.Cancel()
 		if reply, err := r.fetch(brief, after, wait); err == nil || brief.Err() == nil {
 			return reply, err

@@ -144,7 +144,7 @@ func (rd *Reader) Read(req *http.Request, q Question) *Report {
 }
 
 func together(ctx context.Context, limit time.Duration, steps ...func(context.Context)) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := rpc.WithTimeout(ctx, limit)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, step := range steps {

@@ -203,7 +203,7 @@ func (f *federation) inspect(c *call, pg *page, sites []*site) {
 	}
 	var paths *condition.Overview
 	if f.Denied = !operator; operator && len(f.Sites) > 1 {
-		longer, cancel := context.WithTimeout(c.r.Context(), rpc.OverviewWait+availabilityTimeout)
+		longer, cancel := rpc.WithTimeout(c.r.Context(), rpc.OverviewWait+availabilityTimeout)
 		defer cancel()
 		paths, _ = rpc.Call(longer, c.Caller, rpc.FederationOverview, &rpc.FederationOverviewRequest{Target: c.in(f.Hub.Name).target()})
 	}

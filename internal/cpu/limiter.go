@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/metrics"
 )
 
@@ -88,7 +89,7 @@ func (l *Limiter) acquire(ctx context.Context, r *request, c Class, size int64) 
 	if w == nil {
 		return nil
 	}
-	Extend(ctx)
+	deadline.Extend(ctx)
 	select {
 	case <-w.granted:
 		// A woken goroutine runs next on the P of its waker. A chain of turns would thus keep that P from the global run queue,

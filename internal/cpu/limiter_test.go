@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/metrics"
 )
 
@@ -185,7 +186,7 @@ func TestHugeWorkBlocksNoSmallWork(t *testing.T) {
 func TestHugeWorkExtendsTheDeadline(t *testing.T) {
 	for size, want := range map[int]bool{Long: false, huge: true} {
 		withBench(t, 1, func(b *bench) {
-			d := WithDeadline(b.Admit(b.t.Context(), Read), time.Now().Add(time.Second), time.Now().Add(time.Minute))
+			d := deadline.With(b.Admit(b.t.Context(), Read), time.Now().Add(time.Second), time.Now().Add(time.Minute))
 			defer d.Cancel()
 			if err := Run(d, size, func() {}); err != nil || d.Extended() != want {
 				t.Errorf("Run of %d bytes = %v, and Extended = %t; want %t", size, err, d.Extended(), want)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 )
 
@@ -96,7 +97,7 @@ func Run(ctx context.Context, size int, work func()) error {
 			}
 			defer r.limiter.release(c, int64(size))
 			if size >= huge {
-				Extend(ctx)
+				deadline.Extend(ctx)
 			}
 		}
 	}

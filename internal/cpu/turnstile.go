@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"sync/atomic"
 	"time"
+
+	"consul.internal/internal/deadline"
 )
 
 // A yield costs several percent of a small request, so tasks skip a Turnstile while the run queue is known to be short.
@@ -41,8 +43,8 @@ func (t *Turnstile) Pass(ctx context.Context) {
 		return
 	}
 	if t.inside.Add(1) > int64(cap(t.slots)) {
-		if at, latest, _ := Deadlines(ctx); at.Before(latest) {
-			defer time.AfterFunc(time.Until(at)/4, func() { Extend(ctx) }).Stop()
+		if at, latest, _ := deadline.Of(ctx); at.Before(latest) {
+			defer time.AfterFunc(time.Until(at)/4, func() { deadline.Extend(ctx) }).Stop()
 		}
 	}
 	t.slots <- struct{}{}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"consul.internal/internal/deadline"
 )
 
 // TestTurnstileParksACrowd occupies the only slot, as a task does while the run queue is long.
@@ -49,7 +51,7 @@ func TestOnlyALongWaitAtTheTurnstileExtends(t *testing.T) {
 			gate.inside.Add(1)
 			gate.slots <- struct{}{}
 			time.AfterFunc(wait, func() { <-gate.slots })
-			d := WithDeadline(t.Context(), time.Now().Add(time.Second), time.Now().Add(time.Minute))
+			d := deadline.With(t.Context(), time.Now().Add(time.Second), time.Now().Add(time.Minute))
 			defer d.Cancel()
 			gate.Pass(d)
 			if d.Extended() != want || d.Err() != nil {

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
@@ -27,6 +28,7 @@ type outgoingMessage struct {
 	body    any
 	encoded []byte // set if body has been encoded already
 	sent    bool
+	size    int // set together with sent
 	err     error
 }
 
@@ -40,6 +42,9 @@ type incomingMessage struct {
 	// call is the context of the call that this message answers, or nil.
 	call context.Context
 	read bool // the call is a read, so its reply may wait for a turn
+
+	notice  func(grace time.Duration) // takes the notices before the reply; nil if the call expects none
+	arrived bool                      // a message other than a notice has arrived
 }
 
 func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
@@ -52,7 +57,7 @@ func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
 	}
 	b, err := c.Encode(v)
 	if ok {
-		msg.sent, msg.err = err == nil, err
+		msg.sent, msg.size, msg.err = err == nil, len(b), err
 	}
 	if err != nil {
 		return nil, err
@@ -65,6 +70,13 @@ func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok {
 		return c.decode(data, v)
 	}
+	if r.notice != nil && data.Len() == noticeSize {
+		if grace, ok := parseNotice(data.Materialize()); ok {
+			r.notice(grace)
+			return nil
+		}
+	}
+	r.arrived = true
 	if r.call != nil { // one read of the connection can bring the replies to hundreds of calls
 		cpu.Pace(r.call)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
 )
@@ -34,6 +35,9 @@ const (
 	// SYN. This is affordable because few agents connect over a WAN.
 	redialInterval = 300 * time.Millisecond
 	backoffWAN     = 300 * time.Millisecond
+	// connectWAN replaces connectTimeout for a remote server, which may be too far for that but cannot be measured without a
+	// connection. Calls wait for less; see awaitConnection.
+	connectWAN = 10 * time.Second
 	// redialTime is how long after its last call a Conn keeps redialing a server of the local datacenter. Without this limit, gRPC
 	// would redial until idleTimeout, and after an outage 10,000 agents would open thousands of unneeded connections a second.
 	redialTime = 2 * time.Second
@@ -58,7 +62,7 @@ const (
 	// sends none.
 	keepaliveMin = 10 * time.Second
 	// A connection with calls in flight is expected to receive data every pingInterval. It is
-	// closed after pingMisses silent intervals.
+	// closed after pingMisses silent intervals, plus the slack of its path.
 	pingInterval = 500 * time.Millisecond
 	pingMisses   = 3
 	// quietFor is how long a connection with only long-running calls may skip pings while ConnConfig.LastHeard shows that the
@@ -90,12 +94,12 @@ type ConnConfig struct {
 	Addr string // host:port
 	// Dial opens a connection, with TLS if necessary.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// WAN indicates that the server is in a remote datacenter, where outages are more likely.
-	WAN bool
+	// Trip is the round trip to a server of a remote datacenter, and nil for any other. The Conn measures it with each ping.
+	Trip *roundtrip.Estimate
 	// LastHeard returns when data last arrived from the server on another connection. The field is nil if there is no other
 	// connection.
 	LastHeard func() time.Time
-	// Extends reports whether the server knows the two deadlines of a call. Release 0.7.0 would share out the later one among the
-	// servers that it forwards to. Nil means no.
+	// Extends reports whether the server knows the two deadlines of a call, and paced connections. Release 0.7.0 would share out the
+	// later deadline among the servers that it forwards to. Nil means no.
 	Extends func() bool
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync"
 	"time"
 
@@ -32,6 +31,7 @@ type Conn struct {
 	mu      sync.Mutex
 	channel *grpc.ClientConn
 	current *monitoredConn // nil before the first connection
+	dialed  time.Time      // when the last attempt to connect began
 	calls   int            // number of open calls and streams
 	used    time.Time      // when the last call or stream ended
 	timer   *time.Timer    // schedules the next liveness check; nil if none is pending
@@ -57,8 +57,9 @@ func NewConn(cfg ConnConfig) (*Conn, error) {
 		return nil, fmt.Errorf("rpc/remote: %w", err)
 	}
 	pauses := backoff.Config{BaseDelay: backoffBase, Multiplier: 1.6, Jitter: 0.2, MaxDelay: backoffMax}
-	if cfg.WAN {
-		pauses.MaxDelay = backoffWAN
+	connect := connectTimeout
+	if cfg.Trip != nil {
+		pauses.MaxDelay, connect = backoffWAN, connectWAN
 	}
 	c := &Conn{cfg: cfg}
 	c.life, c.stop = context.WithCancel(context.Background())
@@ -75,7 +76,7 @@ func NewConn(cfg ConnConfig) (*Conn, error) {
 		grpc.WithWriteBufferSize(ioBuffer),
 		grpc.WithMaxHeaderListSize(maxTrailer),
 		grpc.WithUserAgent("consul/" + version.Version),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: connectTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: connect}),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(encoding),
 			grpc.MaxCallRecvMsgSize(codec.MaxMessage), grpc.MaxCallSendMsgSize(codec.MaxMessage)),
 	}
@@ -111,31 +112,20 @@ func (c *Conn) dropUnused() bool {
 
 func (c *Conn) Addr() string { return c.cfg.Addr }
 
-func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
-	dial := c.cfg.Dial
-	if c.cfg.WAN {
-		dial = c.dialParallel
-	} else if c.dropUnused() {
-		return nil, net.ErrClosed
-	}
-	raw, err := dial(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	l := &monitoredConn{Conn: raw}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.current, c.missed = l, 0
-	return l, nil
-}
-
 // Call implements rpc.Caller. It sends the request to the server once and never retries.
 func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 	channel := c.begin(method != pingMethod)
 	defer c.end()
 	req, rep := &outgoingMessage{body: in}, &incomingMessage{body: out, call: ctx, read: rpc.ReadOf(in) != nil}
-	err := c.invoke(outgoing(ctx), channel, pathPrefix+method, req, rep)
+	err := c.awaitConnection(ctx, channel)
+	began := time.Now()
+	if err == nil {
+		err = c.invoke(outgoing(ctx), channel, pathPrefix+method, req, rep)
+	}
 	if err == nil && rep.err == nil {
+		if method == pingMethod {
+			c.cfg.Trip.Observe(time.Since(began))
+		}
 		return nil
 	}
 	cpu.Pace(ctx) // all calls fail at once when their server is lost
@@ -163,7 +153,11 @@ func (c *Conn) explain(ctx context.Context, err error, req *outgoingMessage, rep
 func (c *Conn) Stream(ctx context.Context, name string) (rpc.Stream, error) {
 	channel := c.begin(true)
 	ctx, cancel := context.WithCancel(ctx)
-	s, err := channel.NewStream(outgoing(ctx), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, pathPrefix+name)
+	var s grpc.ClientStream
+	err := c.awaitConnection(ctx, channel)
+	if err == nil {
+		s, err = channel.NewStream(outgoing(ctx), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, pathPrefix+name)
+	}
 	if err != nil {
 		err = newLostError(ctx, c.cfg.Addr, false, err)
 		cancel()

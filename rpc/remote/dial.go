@@ -2,10 +2,75 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"time"
+
+	"consul.internal/internal/deadline"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 )
+
+// dial opens a connection for gRPC.
+func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
+	dial, remote := c.cfg.Dial, c.cfg.Trip != nil
+	if remote {
+		c.noteDial()
+		ctx, dial = c.cfg.Trip.Dialing(ctx), c.dialParallel
+	} else if c.dropUnused() {
+		return nil, net.ErrClosed
+	}
+	raw, err := dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	l := &monitoredConn{Conn: raw}
+	c.mu.Lock()
+	c.current, c.missed = l, 0
+	c.mu.Unlock()
+	if remote && c.extends() {
+		return offerPacing(l) // l is below it, so that the echoes for a large request show that the server is alive
+	}
+	return l, nil
+}
+
+func (c *Conn) noteDial() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.dialed = time.Now()
+}
+
+var errSlowDial = errors.New("it has not accepted a connection in time")
+
+// awaitConnection waits while the channel connects to a remote server, and gives ctx the slack of the path. It fails if the attempt
+// has taken too long for that path. The attempt goes on, because the estimate may be wrong.
+func (c *Conn) awaitConnection(ctx context.Context, channel *grpc.ClientConn) error {
+	for c.cfg.Trip != nil {
+		slack := c.cfg.Trip.Slack()
+		deadline.Prolong(ctx, slack)
+		state := channel.GetState()
+		if state == connectivity.Idle {
+			c.noteDial()
+			channel.Connect()
+		} else if state != connectivity.Connecting {
+			break
+		}
+		c.mu.Lock()
+		left := time.Until(c.dialed.Add(connectTimeout + slack))
+		c.mu.Unlock()
+		if left <= 0 {
+			return errSlowDial
+		}
+		step, cancel := context.WithTimeout(ctx, min(left, redialInterval/2)) // the dial itself may raise the slack
+		channel.WaitForStateChange(step, state)
+		cancel()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // dialParallel calls Dial and starts another attempt every redialInterval until one finishes. It
 // returns the first result, even if that is an error.
@@ -19,8 +84,6 @@ func (c *Conn) dialParallel(ctx context.Context, addr string) (net.Conn, error) 
 	var tries sync.WaitGroup
 	defer tries.Wait()
 	defer cancel() // must run before tries.Wait
-	tick := time.NewTicker(redialInterval)
-	defer tick.Stop()
 	for {
 		tries.Go(func() {
 			conn, err := c.cfg.Dial(ctx, addr)
@@ -35,7 +98,7 @@ func (c *Conn) dialParallel(ctx context.Context, addr string) (net.Conn, error) 
 		select {
 		case a := <-answers:
 			return a.conn, a.err
-		case <-tick.C:
+		case <-time.After(redialInterval + 3*c.cfg.Trip.Excess()): // TCP and TLS take two round trips
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}

@@ -104,7 +104,7 @@ func (c *Conn) checkLiveness() {
 	silent = silent && !c.heardElsewhere(start)
 	if silent {
 		c.missed++
-		dead = c.missed >= pingMisses
+		dead = c.missed >= pingMisses+int(c.cfg.Trip.Slack()/pingInterval)
 	} else {
 		c.missed = 0
 	}

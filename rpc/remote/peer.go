@@ -8,14 +8,15 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// connCredentials makes a call's connection available to connOf. It performs no handshake,
-// because the listener has already completed TLS.
+// connCredentials makes a call's connection available to connOf. Its handshake only
+// tells paced connections from others, because the listener has already completed TLS.
 type connCredentials struct {
 	credentials.TransportCredentials
 }
 
 func (connCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return c, connInfo{c}, nil
+	accepted, err := acceptPacing(c)
+	return accepted, connInfo{c}, err
 }
 
 func (c connCredentials) Clone() credentials.TransportCredentials { return c }

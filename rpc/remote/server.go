@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
@@ -110,30 +111,39 @@ func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 }
 
 func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operation) error {
-	in, out := &incomingMessage{body: op.NewIn()}, op.NewOut()
+	in := &incomingMessage{body: op.NewIn()}
 	if err := receive(ss, in); err != nil {
 		return err
 	}
 	if err := s.deps.Permit(connOf(ss.Context()), op.Name); err != nil {
 		return err
 	}
-	if deadline := callDeadline(ctx, ss); deadline != nil {
-		defer deadline.Cancel()
-		ctx = deadline
-	}
-	ctx = s.deps.CPU.Admit(ctx, callClass(ctx, op.Name, in.body))
-	if err := s.deps.Handler.Call(ctx, op.Name, in.body, out); err != nil {
-		return err
-	}
-	if rpc.ReadOf(in.body) == nil { // a write has happened, so its reply must not wait
-		return send(ss, out)
-	}
-	reply := &outgoingMessage{body: out}
-	// If the reply cannot be encoded, sendMessage tries again and reports the error.
-	if err := cpu.Run(ctx, cpu.SizeOf(out), func() { reply.encoded, _ = s.codec.Encode(out) }); err != nil {
+	reply, err := s.perform(ctx, ss, op, in.body)
+	if err != nil {
 		return err
 	}
 	return sendMessage(ss, reply)
+}
+
+// perform passes a call to the Handler, and returns the reply.
+func (s *Server) perform(ctx context.Context, ss grpc.ServerStream, op rpc.Operation, in any) (*outgoingMessage, error) {
+	ctx, done := withCallDeadline(ctx, ss)
+	defer done()
+	ctx = s.deps.CPU.Admit(ctx, callClass(ctx, op.Name, in))
+	reply := &outgoingMessage{body: op.NewOut()}
+	if err := s.deps.Handler.Call(ctx, op.Name, in, reply.body); err != nil {
+		return nil, err
+	}
+	encode := func() { reply.encoded, _ = s.codec.Encode(reply.body) } // after an error, sendMessage tries again and reports it
+	if rpc.ReadOf(in) == nil {
+		encode() // a write has happened, so its reply must not wait
+	} else if err := cpu.Run(ctx, cpu.SizeOf(reply.body), encode); err != nil {
+		return nil, err
+	}
+	if len(reply.encoded) >= large {
+		deadline.Extend(ctx)
+	}
+	return reply, nil
 }
 
 func ping(ss grpc.ServerStream) error {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/internal/tlsx"
 )
 
@@ -52,10 +53,12 @@ func (m *Mux) dialPort(ctx context.Context, datacenter, addr string, sendHandsha
 	defer cancel()
 	stop := context.AfterFunc(m.ctx, cancel)
 	defer stop()
+	began := time.Now()
 	raw, err := m.dialIn(ctx, datacenter, addr)
 	if err != nil {
 		return nil, fault.With(fault.Unavailable, err)
 	}
+	roundtrip.Of(ctx).Guess(time.Since(began))
 	c := m.deps.TLS.Track(raw)
 	out, err := m.secure(ctx, c, datacenter, sendHandshake)
 	if err != nil {

@@ -72,7 +72,7 @@ func (s *Ops) lacks(ctx context.Context, in *rpc.ACLLacksRequest) (*rpc.ACLLacks
 // AskPrimary returns a function that resolves tokens at the primary datacenter.
 func AskPrimary(remote rpc.Caller, primary func() string) acl.Ask {
 	return func(ctx context.Context, secret string) (*acl.Resolution, error) {
-		ctx, cancel := context.WithTimeout(ctx, backend.PrimaryTimeout)
+		ctx, cancel := rpc.WithTimeout(ctx, backend.PrimaryTimeout)
 		defer cancel()
 		out, err := rpc.Call(ctx, remote, rpc.ACLResolve, &rpc.ACLResolveRequest{
 			Target: rpc.Target{Datacenter: primary(), Token: secret}, FromRemote: true, Verbatim: true,

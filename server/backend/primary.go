@@ -27,6 +27,6 @@ func (s *Backend) Primary() string {
 
 func (s *Backend) IsPrimary() bool { return s.Primary() == s.Config.Datacenter }
 
-// PrimaryTimeout bounds a token lookup in the primary datacenter. It allows for an
-// intercontinental round trip but is shorter than most client timeouts.
+// PrimaryTimeout bounds a token lookup in the primary datacenter. It is shorter than most client timeouts, and grows with the
+// distance; see rpc.WithTimeout.
 const PrimaryTimeout = 2 * time.Second

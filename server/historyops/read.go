@@ -83,7 +83,7 @@ func selected(all []*history.Revision, v *authz.Filter, in *rpc.RevisionListRequ
 
 // addPrimary adds the primary's changes to out, or a warning. It reports whether the primary has answered.
 func (s *Ops) addPrimary(ctx context.Context, in rpc.RevisionListRequest, out *rpc.RevisionListReply) bool {
-	ctx, cancel := context.WithTimeout(ctx, backend.PrimaryTimeout)
+	ctx, cancel := rpc.WithTimeout(ctx, backend.PrimaryTimeout)
 	defer cancel()
 	in.Datacenter, in.ForSecondary = s.Primary(), true
 	there, err := rpc.Call(ctx, s.Remote, rpc.RevisionList, &in)

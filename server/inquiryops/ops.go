@@ -58,7 +58,7 @@ func (s *Ops) Known(ctx context.Context) (datacenters []string, complete bool) {
 // Ask puts a question to an audience in each of some datacenters. The caller is the leader, and has checked its user's rights. Remote
 // datacenters check the token.
 func (s *Ops) Ask(ctx context.Context, token string, q rpc.Question, audiences map[string]rpc.Audience) map[string]*Outcome {
-	ctx, cancel := context.WithTimeout(ctx, rpc.DatacenterAnswerTime)
+	ctx, cancel := rpc.WithTimeout(ctx, rpc.DatacenterAnswerTime)
 	defer cancel()
 	outcomes := map[string]*Outcome{}
 	var wg sync.WaitGroup

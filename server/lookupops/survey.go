@@ -83,7 +83,7 @@ func callEach[T any](w *survey, datacenters []string, results map[string]*T, cal
 
 // collectSites builds the graph.
 func (w *survey) collectSites(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, rpc.LookupsSiteTime)
+	ctx, cancel := rpc.WithTimeout(ctx, rpc.LookupsSiteTime)
 	defer cancel()
 	known, complete := w.ops.inquiries.Known(ctx)
 	if w.datacenters = slices.Clone(known); !complete {
@@ -138,7 +138,7 @@ func (w *survey) keysOf(subjects []subject) (map[lookups.Key]lookups.Name, error
 }
 
 func (w *survey) askAgents(ctx context.Context, q lookups.Question) {
-	ctx, cancel := context.WithTimeout(ctx, rpc.LookupsAskTime)
+	ctx, cancel := rpc.WithTimeout(ctx, rpc.LookupsAskTime)
 	defer cancel()
 	callEach(w, slices.Collect(maps.Keys(w.sites)), w.replies, func(t rpc.Target) (*rpc.LookupsAskReply, inquiry.Cause) {
 		if t.Datacenter != w.datacenter {

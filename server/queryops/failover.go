@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/query"
@@ -55,11 +56,9 @@ func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecute
 	if datacenters.Partial {
 		lookups = append(lookups, view.Unlisted)
 	}
-	limit := failoverTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Duration(float64(time.Until(deadline))*failoverShare))
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, release := deadline.WithShare(ctx, failoverShare)
+	defer release()
+	ctx, cancel := rpc.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	c := steer.Collect(ctx, steer.Policy{}, home, lookups)
 	found.AddFailover(&c)

@@ -92,7 +92,7 @@ func (s *Replicator) awaitCluster(ctx context.Context, datacenter, cluster strin
 	if cluster == "" || s.InBranch() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*backend.PrimaryTimeout)
+	ctx, cancel := rpc.WithTimeout(ctx, 2*backend.PrimaryTimeout)
 	defer cancel()
 	const pause = 200 * time.Millisecond
 	for {
@@ -117,7 +117,7 @@ func (s *Replicator) ruleOutRestore(ctx context.Context, datacenter, token strin
 	if datacenter == s.Config.Datacenter {
 		return s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.Store.RuleOutRestore(ctx) })
 	}
-	ctx, cancel := context.WithTimeout(ctx, backend.PrimaryTimeout)
+	ctx, cancel := rpc.WithTimeout(ctx, backend.PrimaryTimeout)
 	defer cancel()
 	in := &rpc.AcceptDatacenterRequest{Target: rpc.Target{Datacenter: datacenter, Token: token}, Name: datacenter}
 	out, err := rpc.Call(ctx, s.Remote, rpc.AcceptDatacenter, in)

@@ -211,7 +211,7 @@ func (o *peer) retry() {
 
 // sendPromotions calls the leader of another datacenter.
 func (s *Replicator) sendPromotions(ctx context.Context, datacenter string, in *rpc.ExchangeRequest) (*rpc.ExchangeReply, error) {
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	ctx, cancel := rpc.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	in.Datacenter = datacenter
 	out, err := rpc.Call(ctx, s.Remote, rpc.PromotionExchange, in)

@@ -146,7 +146,7 @@ func (p *Source) Verify(ctx context.Context) error {
 
 // accept adopts the primary's current data ID, and reports whether it replaces a different ID.
 func (p *Source) accept(ctx context.Context) (bool, error) {
-	bounded, cancel := context.WithTimeout(ctx, 2*backend.PrimaryTimeout)
+	bounded, cancel := rpc.WithTimeout(ctx, 2*backend.PrimaryTimeout)
 	defer cancel()
 	primary, err := p.ask(bounded)
 	switch {

@@ -110,7 +110,7 @@ func (s *Ops) unansweredAnywhere(ctx context.Context, v *authz.Filter, token str
 	if len(own.Causes) == 0 {
 		return new(rpc.UnansweredReply)
 	}
-	ctx, cancel := context.WithTimeout(ctx, rpc.OverviewWait)
+	ctx, cancel := rpc.WithTimeout(ctx, rpc.OverviewWait)
 	defer cancel()
 	var remote []string
 	if !s.InBranch() && !s.OfLocalMachine(token) { // the other datacenters would always refuse these

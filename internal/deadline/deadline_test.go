@@ -1,8 +1,9 @@
-package cpu
+package deadline
 
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,21 +13,21 @@ import (
 func TestDeadline(t *testing.T) {
 	gone := errors.New("the client has gone")
 	for name, c := range map[string]struct {
-		end        func(d *Deadline, parent context.CancelCauseFunc)
+		end        func(d *Context, parent context.CancelCauseFunc)
 		err, cause error
 	}{
-		"time":   {func(*Deadline, context.CancelCauseFunc) { time.Sleep(time.Second) }, context.DeadlineExceeded, context.DeadlineExceeded},
-		"cancel": {func(d *Deadline, _ context.CancelCauseFunc) { d.Cancel() }, context.Canceled, context.Canceled},
-		"parent": {func(_ *Deadline, parent context.CancelCauseFunc) { parent(gone) }, context.Canceled, gone},
+		"time":   {func(*Context, context.CancelCauseFunc) { time.Sleep(time.Second) }, context.DeadlineExceeded, context.DeadlineExceeded},
+		"cancel": {func(d *Context, _ context.CancelCauseFunc) { d.Cancel() }, context.Canceled, context.Canceled},
+		"parent": {func(_ *Context, parent context.CancelCauseFunc) { parent(gone) }, context.Canceled, gone},
 	} {
 		for form := range 4 {
 			used, room := form%2 == 1, time.Duration(form/2)*time.Minute
 			synctest.Test(t, func(t *testing.T) {
 				parent, stop := context.WithCancelCause(t.Context())
 				defer stop(nil)
-				outer := WithDeadline(parent, time.Now().Add(time.Second), time.Now().Add(time.Second+room))
+				outer := With(parent, time.Now().Add(time.Second), time.Now().Add(time.Second+room))
 				defer outer.Cancel()
-				inner := WithDeadline(outer, time.Now().Add(time.Hour), time.Now().Add(time.Hour))
+				inner := With(outer, time.Now().Add(time.Hour), time.Now().Add(time.Hour))
 				defer inner.Cancel()
 				if at, _ := inner.Deadline(); time.Until(at) != time.Second {
 					t.Errorf("%s: the deadline is in %v, want that of the parent", name, time.Until(at))
@@ -49,7 +50,7 @@ func TestExtend(t *testing.T) {
 	type wrap func(*testing.T, context.Context) context.Context
 	soft := func(at, latest time.Duration) wrap {
 		return func(t *testing.T, ctx context.Context) context.Context {
-			d := WithDeadline(ctx, time.Now().Add(at*time.Second), time.Now().Add(latest*time.Second))
+			d := With(ctx, time.Now().Add(at*time.Second), time.Now().Add(latest*time.Second))
 			t.Cleanup(d.Cancel)
 			return d
 		}
@@ -89,16 +90,32 @@ func TestExtend(t *testing.T) {
 	}
 }
 
-func TestOnExtendIsCalledOnce(t *testing.T) {
+func TestGreatestGraceCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := WithDeadline(t.Context(), time.Now().Add(time.Second), time.Now().Add(time.Minute))
-		defer d.Cancel()
-		calls := 0
-		d.OnExtend = func() { calls++ }
-		Extend(d)
-		Extend(d)
-		if calls != 1 || !d.Extended() {
-			t.Errorf("OnExtend was called %d times, and Extended = %t; want 1 and true", calls, d.Extended())
+		began := time.Now()
+		call := With(t.Context(), began.Add(7*time.Second), began.Add(time.Minute))
+		defer call.Cancel()
+		var told []time.Duration
+		call.OnProlong = func(grace time.Duration) { told = append(told, grace) }
+		for _, grace := range []time.Duration{2 * time.Second, 2 * time.Second, time.Second, 3 * time.Second} {
+			attempt := With(call, time.Now().Add(time.Second), began.Add(time.Minute))
+			attempt.Done()
+			Prolong(attempt, grace)
+			if at, _ := attempt.Deadline(); time.Until(at) != time.Second+grace {
+				t.Errorf("with a grace of %v, an attempt of 1s has %v left", grace, time.Until(at))
+			}
+			attempt.Cancel()
+		}
+		late := With(call, began.Add(9*time.Second), began.Add(time.Minute))
+		defer late.Cancel()
+		Prolong(late, 3*time.Second)
+		at, _ := late.Deadline()
+		<-late.Done()
+		if want := 10 * time.Second; time.Since(began) != want || at.Sub(began) != want {
+			t.Errorf("the last attempt announced %v and ended after %v, want the %v of its call", at.Sub(began), time.Since(began), want)
+		}
+		if want := []time.Duration{2 * time.Second, 3 * time.Second}; !slices.Equal(told, want) || call.Extended() {
+			t.Errorf("OnProlong got %v, and Extended = %t; want %v and false", told, call.Extended(), want)
 		}
 	})
 }

@@ -1,0 +1,202 @@
+// Package deadline has a context whose deadline can move.
+//
+// A short time limit finds a server that hangs. But it is wrong for a server that is far away or busy, and for a large transfer,
+// and only the code at the end of a call's way knows about those. That code therefore moves the limits of all its callers.
+package deadline
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// Unlimited is the grace that Extend gives.
+const Unlimited = 1000 * time.Hour
+
+// Context is a context with a deadline that Prolong and Extend can move, up to a latest time.
+//
+// The timer starts lazily, at the first call of Done or Err. Most calls on a server never block, and their two timers (per call and
+// per attempt) would cost more than the read itself.
+type Context struct {
+	context.Context // the parent
+	// OnProlong is called whenever the grace has grown. It is optional, and must be set before the context is used.
+	OnProlong func(grace time.Duration)
+	at        time.Time // without grace
+	latest    time.Time
+
+	mu       sync.Mutex
+	grace    time.Duration
+	timed    context.Context // nil until start
+	timer    *time.Timer     // nil if timed has a timer of its own
+	stop     context.CancelFunc
+	canceled bool
+}
+
+type contextKey struct{}
+
+// With is like context.WithDeadline, but the deadline can move as far as latest. The caller must call Cancel.
+func With(parent context.Context, at, latest time.Time) *Context {
+	if _, parentLatest, ok := Of(parent); ok {
+		latest = earlier(latest, parentLatest)
+	}
+	return &Context{Context: parent, at: at, latest: latest}
+}
+
+// WithTimeout is like context.WithTimeout, but the deadline can move by up to room.
+func WithTimeout(parent context.Context, timeout, room time.Duration) (context.Context, context.CancelFunc) {
+	at := time.Now().Add(timeout)
+	c := With(parent, at, at.Add(room))
+	return c, c.Cancel
+}
+
+// WithShare returns a context that has a share of the time that ctx has left. It has no deadline if ctx has none.
+func WithShare(ctx context.Context, share float64) (context.Context, context.CancelFunc) {
+	at, latest, ok := Of(ctx)
+	if !ok {
+		return ctx, func() {}
+	}
+	now := time.Now()
+	part := func(end time.Time) time.Time { return now.Add(time.Duration(float64(end.Sub(now)) * share)) }
+	c := With(ctx, part(at), part(latest))
+	return c, c.Cancel
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// Of returns the deadline of ctx, and the time to which Extend would move it. ok is false if ctx has no deadline.
+func Of(ctx context.Context) (at, latest time.Time, ok bool) {
+	at, ok = ctx.Deadline()
+	if c, found := ctx.Value(contextKey{}).(*Context); ok && found {
+		own, _ := c.Deadline()
+		again, _ := ctx.Deadline()
+		if at.Equal(own) || !at.Equal(again) { // otherwise the deadline is that of a plain context, which never moves
+			return own, c.latest, true
+		}
+	}
+	return at, at, ok
+}
+
+// Prolong gives each Context of ctx some grace beyond its original deadline. Graces do not add up; the greatest one counts.
+func Prolong(ctx context.Context, grace time.Duration) {
+	if grace <= 0 {
+		return
+	}
+	c, ok := ctx.Value(contextKey{}).(*Context)
+	if !ok {
+		return
+	}
+	grace = min(grace, Unlimited)
+	Prolong(c.Context, grace)
+	if c.prolong(grace) && c.OnProlong != nil {
+		c.OnProlong(grace)
+	}
+}
+
+// Extend moves each Context of ctx to its latest time.
+func Extend(ctx context.Context) { Prolong(ctx, Unlimited) }
+
+// prolong reports whether it has moved the deadline.
+func (c *Context) prolong(grace time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if grace <= c.grace || !c.end().Before(c.latest) || (c.timer != nil && !c.timer.Stop()) {
+		return false
+	}
+	c.grace = grace
+	if c.timer != nil {
+		c.timer.Reset(time.Until(c.end()))
+	}
+	return true
+}
+
+// end returns the present deadline, without regard to the parent's. The caller holds c.mu.
+func (c *Context) end() time.Time { return earlier(c.at.Add(c.grace), c.latest) }
+
+// Grace returns the greatest grace that has moved the deadline.
+func (c *Context) Grace() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.grace
+}
+
+// Extended reports whether Extend has moved the deadline.
+func (c *Context) Extended() bool { return c.Grace() == Unlimited }
+
+// start starts the timer on first use, and returns the context that it cancels.
+func (c *Context) start() context.Context {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.timed != nil {
+		return c.timed
+	}
+	if !c.at.Before(c.latest) {
+		c.timed, c.stop = context.WithDeadline(c.Context, c.latest)
+	} else {
+		timed, cancel := context.WithCancelCause(c.Context)
+		timer := time.AfterFunc(time.Until(c.end()), func() { cancel(context.DeadlineExceeded) })
+		c.timed, c.timer, c.stop = timed, timer, func() {
+			timer.Stop()
+			cancel(nil)
+		}
+		if time.Until(c.end()) <= 0 {
+			timer.Stop()
+			cancel(context.DeadlineExceeded)
+		}
+	}
+	if c.canceled {
+		c.stop()
+	}
+	return c.timed
+}
+
+// Cancel ends the context, and releases its timer.
+func (c *Context) Cancel() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.canceled = true
+	if c.stop != nil {
+		c.stop()
+	}
+}
+
+func (c *Context) Deadline() (time.Time, bool) {
+	c.mu.Lock()
+	at := c.end()
+	c.mu.Unlock()
+	if parent, ok := c.Context.Deadline(); ok {
+		at = earlier(at, parent)
+	}
+	return at, true
+}
+
+func (c *Context) Done() <-chan struct{} { return c.start().Done() }
+
+func (c *Context) Err() error {
+	timed := c.start()
+	err := timed.Err()
+	if err != nil && errors.Is(context.Cause(timed), context.DeadlineExceeded) {
+		return context.DeadlineExceeded
+	}
+	return err
+}
+
+// Value delegates to c.timed once it exists. The context package uses Value internally to find the cancellation cause and to attach
+// child contexts.
+func (c *Context) Value(key any) any {
+	if key == (contextKey{}) {
+		return c
+	}
+	c.mu.Lock()
+	timed := c.timed
+	c.mu.Unlock()
+	if timed == nil {
+		return c.Context.Value(key)
+	}
+	return timed.Value(key)
+}

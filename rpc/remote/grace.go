@@ -1,0 +1,120 @@
+package remote
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"strconv"
+	"sync"
+	"time"
+
+	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
+	"consul.internal/rpc/pace"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+)
+
+// A call must not time out because its server is busy, because it is forwarded to a far server, or because it is large. Its caller
+// would start again, and shun a healthy server. But gRPC's deadline cannot be moved. So gRPC gets only the latest time of a
+// deadline.Context, and a header carries the present one. The server builds the same context from both. Whenever that is prolonged,
+// the server sends a notice ahead of its reply, and the caller prolongs its own. The news thus reaches the client agent through
+// every relay.
+//
+// A call that is extended in this way ends with its connection, which checkLiveness closes when the server falls silent.
+const (
+	// timeoutHeader carries the time until the present deadline, in microseconds.
+	timeoutHeader = "consul-timeout"
+	// noticeMark begins a notice, and is followed by the grace in nanoseconds. No CBOR value begins with this byte.
+	noticeMark = 0xff
+	noticeSize = 1 + 8
+	// large is the size from which a request or reply extends its call. Less takes under a quarter of a second on a narrow path.
+	large = 2 * pace.Piece
+)
+
+// untilLatest shows gRPC the latest time of a deadline.Context as the deadline. The context still ends at its present one.
+type untilLatest struct {
+	context.Context
+	latest time.Time
+}
+
+func (u untilLatest) Deadline() (time.Time, bool) { return u.latest, true }
+
+// invoke is like ClientConn.Invoke, but moves the deadline of ctx as the server says.
+func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string, req *outgoingMessage, rep *incomingMessage) error {
+	ctx = metadata.AppendToOutgoingContext(ctx, classHeader, cpu.ClassOf(ctx).String())
+	at, latest, _ := deadline.Of(ctx)
+	if !at.Before(latest) || !c.extends() {
+		return channel.Invoke(ctx, path, req, rep, grpc.Trailer(&rep.trailer))
+	}
+	slack := c.cfg.Trip.Slack()
+	timeout := max(time.Until(at)-slack, time.Until(at)/4) // the slack is for the path, but dialing may have used some of it
+	timed := metadata.AppendToOutgoingContext(ctx, timeoutHeader, strconv.FormatInt(timeout.Microseconds(), 10))
+	s, err := channel.NewStream(untilLatest{timed, latest}, &grpc.StreamDesc{ServerStreams: true}, path, grpc.Trailer(&rep.trailer))
+	if err != nil {
+		return err
+	}
+	if err := s.SendMsg(req); err != nil {
+		return err
+	}
+	if req.size >= large {
+		deadline.Extend(ctx)
+	}
+	rep.notice = func(grace time.Duration) { deadline.Prolong(ctx, slack+min(grace, deadline.Unlimited)) }
+	for err == nil {
+		err = s.RecvMsg(rep)
+	}
+	if rep.arrived && errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+func (c *Conn) extends() bool { return c.cfg.Extends != nil && c.cfg.Extends() }
+
+// parseNotice returns the grace in a notice. ok is false for any other message.
+func parseNotice(message []byte) (grace time.Duration, ok bool) {
+	if len(message) != noticeSize || message[0] != noticeMark {
+		return 0, false
+	}
+	return time.Duration(binary.BigEndian.Uint64(message[1:])), true
+}
+
+// notifier sends the notices of an incoming call. Any goroutine of the handler may prolong the call, also after the handler has
+// returned.
+type notifier struct {
+	mu     sync.Mutex
+	stream grpc.ServerStream // nil once the reply begins
+}
+
+func (n *notifier) send(grace time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.stream != nil {
+		notice := binary.BigEndian.AppendUint64([]byte{noticeMark}, uint64(grace))
+		_ = n.stream.SendMsg(&outgoingMessage{encoded: notice}) // fails only if the call has ended
+	}
+}
+
+// withCallDeadline returns a context with the deadlines of an incoming call. The caller calls done before it sends the reply.
+func withCallDeadline(ctx context.Context, ss grpc.ServerStream) (_ context.Context, done func()) {
+	values := metadata.ValueFromIncomingContext(ctx, timeoutHeader)
+	latest, ok := ctx.Deadline()
+	if len(values) == 0 || !ok {
+		return ctx, func() {}
+	}
+	micros, err := strconv.ParseInt(values[0], 10, 40) // larger values would overflow a Duration
+	if err != nil {
+		return ctx, func() {}
+	}
+	n := &notifier{stream: ss}
+	bounded := deadline.With(ctx, time.Now().Add(time.Duration(micros)*time.Microsecond), latest)
+	bounded.OnProlong = n.send
+	return bounded, func() {
+		bounded.Cancel()
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.stream = nil
+	}
+}
