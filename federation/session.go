@@ -138,7 +138,7 @@ func (s trackedSession) Peer() view.Peer {
 	}
 	p := s.Session.Peer()
 	p.Description, p.Relayed, p.Via, p.Handshake, p.Others = text, w.relay, via, s.link.took, s.others
-	p.Limit = w.limit
+	p.Limit, p.Trip = w.limit, s.link.r.pool.trip(w.server)
 	return p
 }
 

@@ -182,9 +182,9 @@ func (c *connector) runSession(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { cancel(c.read(session, s, &heard, arrivals{last: opened})) })
 	wg.Go(func() { cancel(c.write(ctx, session, s)) })
-	if others := s.Peer().Others; others != nil {
+	if peer := s.Peer(); peer.Others != nil {
 		wg.Go(func() {
-			if c.better = c.search(ctx, session, others); c.better != nil {
+			if c.better = c.search(ctx, session, peer); c.better != nil {
 				cancel(errBetter)
 			}
 		})
@@ -208,7 +208,7 @@ func (c *connector) open(ctx context.Context) (Session, error) {
 // watch requests a heartbeat when the server goes quiet, and ends the session if none arrives.
 func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s Session, heard *atomic.Int64) {
 	began := time.Now()
-	last, late := began, began
+	last, late, trip := began, began, s.Peer().Trip
 	asked := false
 	t := time.NewTimer(c.askAfter())
 	defer t.Stop()
@@ -239,19 +239,21 @@ func (c *connector) watch(ctx context.Context, cancel context.CancelCauseFunc, s
 			c.handler.heartbeatOverdue()
 			// Give the server the full time to respond even if the ping went out late: an overloaded agent
 			// may simply not have read the heartbeat yet.
-			t.Reset(c.silenceLimit() - c.askAfter())
+			// On a far path, TCP replaces a lost packet sooner than a new session would open. Names still turn stale on time.
+			t.Reset(c.silenceLimit() - c.askAfter() + trip.Slack())
 		}
 	}
 }
 
 func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64, arrivals arrivals) error {
+	trip := s.Peer().Trip
 	for {
 		e, err := s.Recv()
 		if err != nil {
 			return err
 		}
 		heard.Store(time.Now().UnixNano())
-		arrived, err := arrivals.date(c.clock.Now(), c.silenceLimit(), c.cfg.StaleAfter)
+		arrived, err := arrivals.date(c.clock.Now(), c.silenceLimit(), c.cfg.StaleAfter+trip.Slack())
 		if err != nil {
 			return err
 		}

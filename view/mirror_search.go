@@ -16,7 +16,8 @@ const (
 	searchPause = time.Second
 	// searchStagger is the head start that each server gets over the next one.
 	searchStagger = 100 * time.Millisecond
-	// searchTimeout bounds the probe of one server: a connection, TLS and one subscription across a WAN.
+	// searchTimeout bounds the probe of one server: a connection, TLS and one subscription across a WAN. The other servers
+	// are probably as far away as the present one, so its slack is added.
 	searchTimeout = 2 * time.Second
 	// maxSearch is how many servers one search tries.
 	maxSearch = 8
@@ -27,7 +28,7 @@ var errBetter = fault.Newf(fault.Unavailable, "the server's names are stale or i
 // search looks for a better server while the session is stale, and returns the first server that proves to be current. The session
 // stays open during the search, so agents do not switch servers while there is no leader anywhere. Agents in larger datacenters
 // search less often.
-func (c *connector) search(ctx context.Context, session *serverSession, others func() []Opener) Opener {
+func (c *connector) search(ctx context.Context, session *serverSession, peer Peer) Opener {
 	tried := 0 // offset of the next server to try; carried across searches only while the relay refuses the token
 	for {
 		select {
@@ -41,11 +42,11 @@ func (c *connector) search(ctx context.Context, session *serverSession, others f
 		if !c.doubts(session) {
 			continue
 		}
-		servers := others()
+		servers := peer.Others()
 		if tried >= len(servers) || !session.unfit.Load() {
 			tried = 0
 		}
-		if better := c.firstCurrent(ctx, servers[tried:]); better != nil && c.doubts(session) {
+		if better := c.firstCurrent(ctx, servers[tried:], searchTimeout+peer.Trip.Slack()); better != nil && c.doubts(session) {
 			return better
 		}
 		tried += maxSearch
@@ -66,7 +67,7 @@ func (c *connector) doubts(session *serverSession) bool {
 }
 
 // firstCurrent tries servers concurrently, and returns the first that is current, or nil.
-func (c *connector) firstCurrent(ctx context.Context, servers []Opener) Opener {
+func (c *connector) firstCurrent(ctx context.Context, servers []Opener, timeout time.Duration) Opener {
 	servers = servers[:min(len(servers), maxSearch)]
 	ctx, cancel := context.WithCancel(ctx)
 	results := make(chan Opener, len(servers))
@@ -75,7 +76,7 @@ func (c *connector) firstCurrent(ctx context.Context, servers []Opener) Opener {
 	defer cancel()
 	for i, open := range servers {
 		wg.Go(func() {
-			if !sleep.For(ctx, time.Duration(i)*searchStagger) || !c.isCurrent(ctx, open) {
+			if !sleep.For(ctx, time.Duration(i)*searchStagger) || !c.isCurrent(ctx, open, timeout) {
 				open = nil
 			}
 			results <- open
@@ -91,8 +92,8 @@ func (c *connector) firstCurrent(ctx context.Context, servers []Opener) Opener {
 
 // isCurrent probes a server by subscribing to a name that cannot exist. A fresh answer shows that the server accepts the mirror's
 // token, has a leader, and has data at least as new as the mirror's.
-func (c *connector) isCurrent(ctx context.Context, open Opener) bool {
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+func (c *connector) isCurrent(ctx context.Context, open Opener, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	s, err := open(ctx)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 )
@@ -250,6 +251,8 @@ type Peer struct {
 	Via         Via           // identifies the relay, if Relayed is set
 	Limit       Detour        // longest relay chain that the relay itself may use for this session
 	Handshake   time.Duration // how long the server took to accept the session
+	// Trip is the round trip to a server of a remote datacenter. It is nil for any other.
+	Trip *roundtrip.Estimate
 	// Others returns the other servers that can serve the datacenter, the most promising first. Optional.
 	Others func() []Opener
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 	"consul.internal/view"
@@ -29,6 +30,7 @@ type Session struct {
 	pong  func() Pong // nil unless the session answers pings
 	stop  func() bool // cancels the context.AfterFunc that closes conn
 	clock senderClock
+	trip  *roundtrip.Estimate // to the server; nil unless it is in a remote datacenter
 	once  sync.Once
 	wg    sync.WaitGroup // tracks the goroutines that flush and answer
 
@@ -74,7 +76,7 @@ func (cl *Client) Open(ctx context.Context, c net.Conn, r Request, heartbeat tim
 
 func (cl *Client) open(ctx context.Context, c net.Conn, r Request, heartbeat time.Duration, shared bool) (*Session, error) {
 	const buffer = 4 << 10 // a heartbeat is 60 bytes, and most events are a few hundred
-	s := &Session{conn: c, in: bufio.NewReaderSize(c, buffer), codec: cl.codec}
+	s := &Session{conn: c, in: bufio.NewReaderSize(c, buffer), codec: cl.codec, trip: roundtrip.Of(ctx)}
 	s.life, s.end = context.WithCancel(ctx)
 	s.stop = context.AfterFunc(ctx, func() { _ = c.Close() }) // unblocks reads and writes
 	if r.Datacenter == "" {                                   // answering pings on the local datacenter's session is enough
@@ -110,7 +112,7 @@ func (s *Session) handshake(h hello) error {
 	if a.Version < minVersion || (h.Shared && !a.Shared) {
 		return ErrOldServer
 	}
-	s.clock = newSenderClock(time.Since(began), a.Probes)
+	s.clock = newSenderClock(min(time.Since(began), maxRoundTrip+s.trip.Excess()), a.Probes)
 	return nil
 }
 

@@ -22,7 +22,7 @@ const (
 	probeMark = 0xfe
 	// A subscriber probes when all stamps of the last probeAfter have been later than probeDelay.
 	probeDelay, probeAfter = 100 * time.Millisecond, time.Second
-	// maxRoundTrip limits the round trip that counts as normal, because a handshake may have been slow for other reasons.
+	// maxRoundTrip limits the round trip that counts as normal for a near server, because a handshake may have been slow for other reasons.
 	maxRoundTrip = 300 * time.Millisecond
 )
 
@@ -63,8 +63,8 @@ type senderClock struct {
 	least  time.Duration // the smallest difference since period
 }
 
-func newSenderClock(handshake time.Duration, probes bool) senderClock {
-	return senderClock{began: time.Now(), period: time.Now(), roundTrip: min(handshake, maxRoundTrip), probes: probes}
+func newSenderClock(roundTrip time.Duration, probes bool) senderClock {
+	return senderClock{began: time.Now(), period: time.Now(), roundTrip: roundTrip, probes: probes}
 }
 
 // note takes the stamp that has just arrived, and ignores anything else. It reports whether the caller must send a probe.

@@ -43,9 +43,10 @@ func newSharedClient(ctx context.Context, wire *Session, heartbeat time.Duration
 	return c
 }
 
-// responsive reports whether the server has missed fewer than two heartbeats. The caller holds c.mu.
+// responsive reports whether the server has missed fewer than two heartbeats, beyond the slack of its path.
+// The caller holds c.mu.
 func (c *sharedClient) responsive() bool {
-	return c.err == nil && c.life.Err() == nil && time.Since(c.heard) <= 2*c.heartbeat
+	return c.err == nil && c.life.Err() == nil && time.Since(c.heard) <= 2*c.heartbeat+c.wire.trip.Slack()
 }
 
 // usableFor reports whether c can handle r without a new connection. A responsive connection always can. An unresponsive connection

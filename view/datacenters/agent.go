@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"consul.internal/internal/roundtrip"
 	"consul.internal/view"
 )
 
@@ -69,6 +70,7 @@ func (a Agent) RemoteMirror(datacenter string) view.MirrorConfig {
 	if a.Server {
 		c.Pending, c.RetryMax, c.MayShare = serverPending, serverRetry, a.MayShare
 		c.Blocked = a.Blocked
+		c.Connect += roundtrip.MaxSlack // the router limits each route by its round trip
 	}
 	return c
 }
