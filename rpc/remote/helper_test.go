@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 	"consul.internal/test/memnet"
@@ -38,12 +40,15 @@ var (
 	crash = rpc.Method[thing, rpc.Empty]{Name: "Test.Crash"}
 	hops  = rpc.Method[thing, thing]{Name: "Test.Hops"}
 	large = rpc.Method[thing, thing]{Name: "Test.Large"}
+	slow  = rpc.Method[thing, thing]{Name: "Test.Slow"}
 	talks = rpc.StreamMethod[thing, thing]{Name: "Test.Talk"}
 )
 
 func contract() rpc.Contract {
 	c := rpc.All()
-	for _, op := range []rpc.Operation{echo.Operation(), fail.Operation(), hang.Operation(), crash.Operation(), hops.Operation(), large.Operation()} {
+	for _, op := range []rpc.Operation{
+		echo.Operation(), fail.Operation(), hang.Operation(), crash.Operation(), hops.Operation(), large.Operation(), slow.Operation(),
+	} {
 		c.Add(op)
 	}
 	return c
@@ -67,6 +72,11 @@ func (h *handler) Call(ctx context.Context, method string, in, out any) error {
 		<-ctx.Done()
 		h.ended <- context.Cause(ctx)
 		return ctx.Err()
+	case slow.Name: // asks for the grace in For, and takes 3 s
+		deadline.Prolong(ctx, in.(*thing).For)
+		if !sleep.For(ctx, 3*time.Second) {
+			return ctx.Err()
+		}
 	case crash.Name:
 		panic("on purpose")
 	case hops.Name:

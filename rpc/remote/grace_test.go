@@ -1,0 +1,89 @@
+package remote_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/internal/deadline"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
+	"consul.internal/rpc"
+	"consul.internal/rpc/remote"
+	"consul.internal/test/memnet"
+)
+
+// withRemotePair runs test with a Conn to a server of another datacenter, behind a path with that round trip and 512 kbit/s.
+func withRemotePair(t *testing.T, roundTrip time.Duration, extends bool, test func(t *testing.T, p *pair)) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		defer p.close(t)
+		for _, hosts := range [][2]string{{"10.0.0.1", "10.0.0.2"}, {"10.0.0.2", "10.0.0.1"}} {
+			p.net.Shape(hosts[0], hosts[1], memnet.Rule{Delay: roundTrip / 2, Line: &memnet.Line{Rate: 512_000, Queue: 2 * time.Second}})
+		}
+		err := p.conn.Close()
+		if err == nil {
+			p.conn, err = remote.NewConn(remote.ConnConfig{
+				Addr: serverAddr, Dial: p.net.Host("10.0.0.2").Dial, Trip: new(roundtrip.Estimate), Extends: func() bool { return extends },
+			})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		test(t, p)
+	})
+}
+
+// callWithin makes a call with a limit of 1 s that can move by a minute.
+func callWithin(t *testing.T, p *pair, m rpc.Method[thing, thing], in *thing) (time.Duration, error) {
+	ctx, cancel := deadline.WithTimeout(t.Context(), time.Second, time.Minute)
+	defer cancel()
+	began := time.Now()
+	_, err := rpc.Call(ctx, p.conn, m, in)
+	return time.Since(began), err
+}
+
+func TestServerMovesTheCallersDeadline(t *testing.T) {
+	for name, tt := range map[string]struct {
+		grace    time.Duration
+		old, ok  bool
+		duration time.Duration // rounded to seconds
+	}{
+		"no grace":         {duration: time.Second},
+		"too little grace": {grace: time.Second, duration: 2 * time.Second},
+		"enough grace":     {grace: 5 * time.Second, ok: true, duration: 3 * time.Second},
+		"server of 0.7.0":  {grace: 5 * time.Second, old: true, duration: time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRemotePair(t, 20*time.Millisecond, !tt.old, func(t *testing.T, p *pair) {
+				took, err := callWithin(t, p, slow, &thing{For: tt.grace})
+				if (err == nil) != tt.ok || took.Round(time.Second) != tt.duration {
+					t.Errorf("the call returned %v after %v, want success = %t after %v", err, took, tt.ok, tt.duration)
+				}
+			})
+		})
+	}
+}
+
+func TestLargeCallOutlastsItsLimit(t *testing.T) {
+	withRemotePair(t, 60*time.Millisecond, true, func(t *testing.T, p *pair) {
+		if took, err := callWithin(t, p, echo, &thing{Bytes: make([]byte, 500_000)}); err != nil || p.handler.calls.Load() != 1 {
+			t.Errorf("the call returned %v after %v and %d attempts, want success after one", err, took, p.handler.calls.Load())
+		}
+	})
+}
+
+// TestLargeCallEndsWithItsServer checks that an extended call fails as soon as any other, and that its outcome counts as unknown.
+func TestLargeCallEndsWithItsServer(t *testing.T) {
+	for name, at := range map[string]time.Duration{"during the request": 4 * time.Second, "during the reply": 12 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			withRemotePair(t, 60*time.Millisecond, true, func(t *testing.T, p *pair) {
+				time.AfterFunc(at, func() { p.net.Cut("10.0.0.1", "10.0.0.2") })
+				took, err := callWithin(t, p, echo, &thing{Bytes: make([]byte, 500_000)})
+				if fault.Of(err) != fault.Unknown || took < at || took > at+3*time.Second {
+					t.Errorf("the call returned %q %v after %v, want an unknown outcome within 3s after %v", fault.Of(err), err, took, at)
+				}
+			})
+		})
+	}
+}
