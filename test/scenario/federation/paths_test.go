@@ -1,0 +1,156 @@
+package federation_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"consul.internal/test/lab"
+	"consul.internal/test/memnet"
+)
+
+// valueSize is the size of a large value, and valueTime the limit for it on a narrow path: twice what its bytes need, plus 5 s.
+const (
+	valueSize = 500_000
+	valueTime = 2*valueSize*8*time.Second/512_000 + 5*time.Second
+)
+
+func largeValue() string {
+	random, value := rand.New(rand.NewPCG(1, 1)), make([]byte, valueSize)
+	for i := range value {
+		value[i] = byte('a' + random.IntN(26))
+	}
+	return string(value)
+}
+
+// withPath runs test with TLS on a federation in which dc2 is behind the path. hubs is as for lab.WithLinks.
+func withPath(t *testing.T, keys string, hubs map[string]string, path lab.Path, test func(s *lab.Sites)) {
+	lab.Bubble(t, func(t *testing.T) {
+		s := lab.NewLinks(t, keys, hubs)
+		s.Path("2", "", path)
+		s.Launch()
+		s.PlaceEverywhere()
+		s.Eventually(15*time.Second, "at the start", allReach(s))
+		test(s)
+	})
+}
+
+// timed sends a request, and reports an error unless it gets status 200 and the body want within the limit.
+func timed(n *lab.Node, request, want string, limit time.Duration) error {
+	began := time.Now()
+	status, body := n.Send("", request)
+	if took := time.Since(began); status != http.StatusOK || strings.TrimSpace(body) != want || took > limit {
+		return fmt.Errorf("%.40s at %s gave %d %.200q after %v, want 200 %.20q within %v", request, n.Key, status, body, took, want, limit)
+	}
+	return nil
+}
+
+// TestFarWrites checks forwarded writes on a far path (G18), directly, over a link and through a relay.
+func TestFarWrites(t *testing.T) {
+	t.Parallel()
+	for name, hubs := range map[string]map[string]string{"direct": nil, "linked": {"2": "1s1"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withPath(t, "1s1 2s1 2c1 3s1", hubs, lab.Far(), func(s *lab.Sites) {
+				for i := range 30 {
+					s.Must(timed(s.Nodes["2c1"], fmt.Sprintf("PUT /v1/kv/k%d?cas=0&dc=dc%d x", i, 1+i%2*2), "true", 10*time.Second))
+					s.Must(timed(s.Nodes["3s1"], fmt.Sprintf("PUT /v1/kv/k%d?cas=0&dc=dc2 x", i), "true", 10*time.Second))
+					time.Sleep(time.Duration(i%10/9) * 40 * time.Second) // unused connections may close
+				}
+			})
+		})
+	}
+}
+
+// TestLargeValueCrossesNarrowPath checks that a large call finishes, and leaves room for names and small calls (G18).
+func TestLargeValueCrossesNarrowPath(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		hubs     map[string]string
+		from, to string
+	}{
+		"direct":             {nil, "2c1", "dc1"},
+		"relay, narrow last": {map[string]string{"2": "1s1"}, "3c1", "dc2"},
+		"relay, wide last":   {map[string]string{"2": "1s1"}, "2c1", "dc3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withPath(t, "1s1 2s1 2c1 3s1 3c1", tt.hubs, lab.Narrow(), func(s *lab.Sites) {
+				n, value := s.Nodes[tt.from], largeValue()
+				for _, call := range [][2]string{
+					{"PUT /v1/kv/large?cas=0&dc=" + tt.to + " " + value, "true"}, {"GET /v1/kv/large?raw&dc=" + tt.to, value},
+				} {
+					result := make(chan error, 1)
+					go func() { result <- timed(n, call[0], call[1], valueTime) }()
+					for len(result) == 0 {
+						s.Must(timed(n, "PUT /v1/kv/small?dc="+tt.to+" x", "true", 2*time.Second))
+						s.Now("during the transfer", allReach(s))
+					}
+					s.Must(<-result)
+				}
+			})
+		})
+	}
+}
+
+// TestCutDuringTransfer checks that a large call does not wait for a peer that has fallen silent, and that its write is not repeated.
+func TestCutDuringTransfer(t *testing.T) {
+	t.Parallel()
+	withPath(t, "1s1 1s2 1s3 2s1 2c1", nil, lab.Narrow(), func(s *lab.Sites) {
+		value := largeValue()
+		s.Must(timed(s.Nodes["1s1"], "PUT /v1/kv/large "+value, "true", time.Second))
+		for _, request := range []string{"GET /v1/kv/large?dc=dc1", "PUT /v1/kv/lost?dc=dc1 " + value} {
+			var wg sync.WaitGroup
+			var status int
+			wg.Go(func() { status, _ = s.Nodes["2c1"].Send("", request) })
+			time.Sleep(3 * time.Second)
+			s.Sever("1", "2")
+			cut := time.Now()
+			wg.Wait()
+			if took := time.Since(cut); status != http.StatusInternalServerError || took > 10*time.Second {
+				t.Errorf("%.30s gave %d %v after the cut, want 500 within 10s", request, status, took)
+			}
+			s.Mend("1", "2")
+			s.Eventually(15*time.Second, "after the cut", allReach(s))
+		}
+		time.Sleep(time.Minute)
+		if status, _ := s.Nodes["1s1"].Send("", "GET /v1/kv/lost"); status != http.StatusNotFound {
+			t.Errorf("reading the key of the failed write gave %d, want 404", status)
+		}
+	})
+}
+
+// TestLimitsFallAfterCongestion checks that a near server which fails is noticed as early after a congestion as before it.
+func TestLimitsFallAfterCongestion(t *testing.T) {
+	t.Parallel()
+	withPath(t, "1s1 2s1", nil, lab.Path{RoundTrip: 20 * time.Millisecond}, func(s *lab.Sites) {
+		const write = "PUT /v1/kv/k?dc=dc1 x"
+		n := s.Nodes["2s1"]
+		delay := func(d time.Duration) {
+			s.Between("1", "2", func(a, b string) { s.Net.SetLink(a, b, memnet.Rule{Delay: d / 2}) })
+		}
+		failure := func() time.Duration {
+			s.Must(timed(n, write, "true", time.Second))
+			s.Sever("1", "2")
+			began := time.Now()
+			n.Send("", write)
+			took := time.Since(began)
+			s.Mend("1", "2")
+			s.Eventually(15*time.Second, "after the cut", allReach(s))
+			return took
+		}
+		before := failure()
+		delay(1200 * time.Millisecond)
+		s.Eventually(30*time.Second, "when the delay has grown", func() error { return timed(n, write, "true", 2*time.Second) })
+		s.Consistently(time.Minute, "during the congestion", func() error { return timed(n, write, "true", 2*time.Second) })
+		delay(20 * time.Millisecond)
+		time.Sleep(20 * time.Second)
+		if after := failure(); after > before+500*time.Millisecond {
+			t.Errorf("a write into a cut failed after %v, and before the congestion after %v", after, before)
+		}
+	})
+}
