@@ -118,7 +118,7 @@ func (m *Mirror) assemble() {
 	m.reach = reach{entry: &entry{subject: probeSubject(), builtin: true}, changed: make(chan struct{})}
 	m.full = newFullCopy(fullDeps{
 		datacenter: cfg.Datacenter, budget: deps.Full, upstream: &m.upstream, restore: &m.restore,
-		herdTime: m.connector.herdTime, clock: deps.Clock, log: deps.Logger,
+		herdTime: m.connector.herdTime, onState: m.entries.followCopy, clock: deps.Clock, log: deps.Logger,
 	})
 	m.entries = newEntryTable(entryDeps{
 		mu: &m.mu, cfg: cfg, phase: &m.phase, budget: deps.Budget, saved: deps.Saved, clock: deps.Clock, log: deps.Logger,

@@ -42,6 +42,9 @@ type MirrorConfig struct {
 	Zones bool
 }
 
+// remote reports whether the mirrored datacenter is not the agent's own.
+func (c *MirrorConfig) remote() bool { return c.LostAfter != 0 }
+
 // DefaultMirrorConfig returns the default settings for mirroring the local datacenter.
 func DefaultMirrorConfig(datacenter string) MirrorConfig {
 	return MirrorConfig{

@@ -32,10 +32,7 @@ type downstream struct {
 func (d *downstream) newSession() {
 	for s := range d.sessions {
 		for _, sub := range s.subscriptions {
-			if sub.answered && !sub.unconfirmed && sub.full == nil {
-				sub.unconfirmed = true
-				s.unconfirmed++
-			}
+			sub.doubt()
 		}
 	}
 }

@@ -26,11 +26,12 @@ import (
 type entryTable struct {
 	entryDeps
 
-	bySubject map[Subject]*entry
-	pending   map[*entry]struct{} // entries awaiting their first answer
-	lookup    lookup
-	mentioned *nameSet // hashes of names known from events to exist, even if not yet in the name index
-	listeners listeners
+	bySubject   map[Subject]*entry
+	pending     map[*entry]struct{} // entries awaiting their first answer
+	provisional map[*entry]struct{} // subscribed entries that follow the full copy; see mirror_provisional.go
+	lookup      lookup
+	mentioned   *nameSet // hashes of names known from events to exist, even if not yet in the name index
+	listeners   listeners
 
 	sweepWanted    chan struct{} // requests a sweep; capacity 1
 	refusedLookups uint64        // MirrorStats.Refused
@@ -56,7 +57,7 @@ type entryDeps struct {
 func newEntryTable(deps entryDeps) entryTable {
 	return entryTable{
 		entryDeps: deps, bySubject: map[Subject]*entry{}, pending: map[*entry]struct{}{}, mentioned: newNameSet(),
-		sweepWanted: make(chan struct{}, 1),
+		provisional: map[*entry]struct{}{}, sweepWanted: make(chan struct{}, 1),
 	}
 }
 
@@ -77,6 +78,8 @@ func (t *entryTable) want(s Subject) (*entry, error) {
 	t.subscribe(e)
 	if !t.upstream.connected() || t.full.former.Load() {
 		t.recall(e)
+	} else {
+		t.answerFromCopy(e)
 	}
 	return e, nil
 }
@@ -245,6 +248,12 @@ func (t *entryTable) unsubscribe(e *entry) {
 		e.seq, e.stop, e.parts, e.actual = 0, true, nil, nil
 		t.upstream.enqueue(e)
 	}
+	delete(t.provisional, e)
+	t.detach(e)
+}
+
+// detach turns e's value into a last known answer, which no heartbeat confirms.
+func (t *entryTable) detach(e *entry) {
 	if v := e.value.Load(); v != nil && v.session != nil {
 		still := *v
 		still.position, still.asOf, still.session = v.resume(), v.confirmed(), nil
@@ -284,6 +293,7 @@ func (t *entryTable) setValue(e *entry, old, now *value) []*entry {
 		t.listeners.notify(e.subject.Kind, e.subject.Name)
 	}
 	delete(t.pending, e)
+	delete(t.provisional, e)
 	if now.absent() {
 		if e.pins == 0 {
 			t.remove(e, nil)
@@ -347,8 +357,7 @@ func (t *entryTable) sweepIdle(now time.Time) {
 	}
 }
 
-// recall replaces e's value with the full copy's value, if the copy is newer. The value shares memory with the copy, so it is not
-// charged to the Budget until a server confirms it.
+// recall replaces e's value with the full copy's value, if the copy is newer.
 func (t *entryTable) recall(e *entry) {
 	old := e.value.Load()
 	if t.full.budget == nil || e.removed || (old != nil && t.upstream.current(old)) {
@@ -361,6 +370,13 @@ func (t *entryTable) recall(e *entry) {
 	case old == nil && v.absent() && t.knownAbsent(e.subject) == nil:
 		return
 	}
+	t.adopt(e, v)
+}
+
+// adopt gives e the value v from the full copy. The value shares memory with the copy, so it is not charged to the Budget until a server
+// confirms it.
+func (t *entryTable) adopt(e *entry, v *value) {
+	old := e.value.Load()
 	if e.seq != 0 && e.actual == nil {
 		e.actual = old // the server's pending reply will be a diff against the old value
 	}
@@ -399,7 +415,7 @@ func (t *entryTable) recallAll(ended *serverSession) {
 // knownAbsent returns a negative answer if the full copy shows that s does not exist, and nil otherwise. It always returns nil for
 // a remote datacenter, which may have registered the name since it became unreachable.
 func (t *entryTable) knownAbsent(s Subject) *value {
-	if v := t.full.lastKnown(s, t.index); v != nil && v.absent() && t.cfg.LostAfter == 0 {
+	if v := t.full.lastKnown(s, t.index); v != nil && v.absent() && !t.cfg.remote() {
 		return v
 	}
 	return nil
@@ -412,7 +428,7 @@ func (t *entryTable) errUnknown(s Subject, why string) error {
 
 // noteAbsence wraps err in a WasAbsentError if the last name index or full copy of a remote datacenter lacks s.
 func (t *entryTable) noteAbsence(s Subject, err error) error {
-	if t.cfg.LostAfter == 0 {
+	if !t.cfg.remote() {
 		return err
 	}
 	last := t.full.lastKnown(s, t.index)

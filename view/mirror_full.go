@@ -59,8 +59,9 @@ type FullStats struct {
 	Bytes    int // estimated memory
 }
 
-// fullCopy is a mirror's copy of all names in its datacenter; session_full.go describes the protocol. Lookups use the copy only
-// when no server answers (see mirror_recall.go). The caller of each method holds the mirror's mu, unless the method says otherwise.
+// fullCopy is a mirror's copy of all names in its datacenter; session_full.go describes the protocol. Lookups use the copy when
+// no server answers (mirror_recall.go), and until a remote server answers (mirror_provisional.go).
+// The caller of each method holds the mirror's mu, unless the method says otherwise.
 type fullCopy struct {
 	fullDeps
 
@@ -98,6 +99,7 @@ type fullDeps struct {
 	upstream   *upstream
 	restore    *restoreWindow       // read-only
 	herdTime   func() time.Duration // returns the period over which agents spread their reconnects
+	onState    func()               // called when the state is set, also after each chunk
 	clock      boottime.Clock
 	log        *zap.Logger
 }
@@ -317,6 +319,7 @@ func (f *fullCopy) setState(state FullState) {
 		notify.Signal(f.wake)
 	}
 	f.relayState()
+	f.onState()
 }
 
 // stop ends the subscription, and keeps the copy.

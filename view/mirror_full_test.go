@@ -17,7 +17,7 @@ func loadingCopy(t *testing.T, budget int) (*fullCopy, func(Event)) {
 	session.serves = true
 	f := newFullCopy(fullDeps{
 		datacenter: "dc1", budget: NewFullBudget(budget, false, nil), upstream: &u, restore: new(restoreWindow),
-		herdTime: func() time.Duration { return 0 }, log: zap.NewNop(),
+		onState: func() {}, herdTime: func() time.Duration { return 0 }, log: zap.NewNop(),
 	})
 	f.plan(0)
 	f.subscribe()

@@ -84,6 +84,10 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		r.zones.keepHidden(complete)
 	}
 	old := en.value.Load()
+	if r.entries.isProvisional(en) && complete.Position.before(old.resume()) {
+		r.upstream.resubscribe(en) // a relay has sent the change of its copy first
+		return nil, nil
+	}
 	if (old == nil && complete.Position.before(en.floor)) || (old != nil && complete.Position.before(old.resume())) {
 		r.dropped++
 		return nil, fault.Newf(fault.Unavailable,

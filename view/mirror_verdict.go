@@ -136,7 +136,7 @@ func (j *judge) noteEnd(err error) {
 // judged returns st with Lost and LastCurrent filled in. v is the value that st describes, or nil. If v comes from a cluster that
 // has been replaced, v's age alone can set Lost, even while the new cluster is current.
 func (m *Mirror) judged(st State, v *value) State {
-	if m.cfg.LostAfter == 0 {
+	if !m.cfg.remote() {
 		return st
 	}
 	m.mu.Lock()

@@ -57,7 +57,7 @@ type relaySubscription struct {
 	subscription
 	session     *relaySession
 	entry       *entry // nil for the name index and for KindFull
-	unconfirmed bool   // answered earlier, but not reconfirmed since the mirror reconnected
+	unconfirmed bool   // answered earlier, but the mirror's session does not confirm the value now
 	last        *value
 	index       indexChanges // unsent changes to the name index
 	sending     bool         // for KindFull: the copy is being served, so changes are queued
@@ -72,6 +72,20 @@ type indexChanges struct {
 // maxIndexChanges is how many changes are buffered for a slow subscriber. Beyond that, the whole
 // name index is resent instead.
 const maxIndexChanges = 4096
+
+// doubt marks an answered subscription as unconfirmed, so that the session's heartbeats carry no position. That includes a heartbeat
+// that is already queued, because the last change before it may now stay unsent.
+func (sub *relaySubscription) doubt() {
+	if !sub.answered || sub.unconfirmed || sub.full != nil {
+		return
+	}
+	s := sub.session
+	sub.unconfirmed = true
+	s.unconfirmed++
+	if s.beat != nil {
+		s.beat, s.beatNow = nil, true
+	}
+}
 
 // confirmed clears sub.unconfirmed if the mirror's active session has confirmed the value. Once
 // all of a session's subscriptions are confirmed, it triggers an immediate heartbeat, so that the

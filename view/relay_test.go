@@ -169,12 +169,8 @@ func TestRelayPassesOnEnd(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newServer()
 		s.apply(5, set("a", "w", "web", ""))
-		behind := func(m *view.Mirror) *view.Mirror {
-			time.Sleep(time.Second)
-			return newMirror(t, &relays{list: []*view.Relay{view.NewRelay(m, view.DefaultFeedConfig())}}, remote)
-		}
 		hub := newMirror(t, newNetwork(s), remote)
-		agent := behind(behind(hub))
+		agent := behind(t, behind(t, hub))
 		time.Sleep(time.Second)
 		want(t, "at first", ask(t, agent, "web"), "web: a/w")
 		hub.SetSecret("new") // this ends all subscriptions at the hub

@@ -1,0 +1,128 @@
+package view_test
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"consul.internal/model/arrival"
+	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
+	"consul.internal/view"
+)
+
+// farSite is a server with a current full copy of a remote datacenter, and its client agent.
+type farSite struct {
+	origin         *server
+	far            *network
+	server, client *view.Mirror
+}
+
+// newFarSite returns a site whose Asks take a second from now on. The remote datacenter has the service web.
+func newFarSite(t *testing.T) *farSite {
+	s := &farSite{origin: newServer()}
+	changes := []changefeed.Change{set("a", "w", "web", ""), set("b", "w", "web", ""), set("a", "d", "db", "")}
+	for _, c := range changes {
+		c.Instance.Service.ModifyIndex = 5 // without it, a service has no fingerprint
+	}
+	s.origin.apply(5, changes...)
+	s.far = newNetwork(s.origin)
+	s.server = newMirror(t, s.far, remote, keeping(view.NewFullBudget(100<<10, true, nil)))
+	s.client = behind(t, s.server)
+	want(t, "the copy", copyOf(s.server), "current 2")
+	s.far.count(func() { s.far.lag = time.Second })
+	return s
+}
+
+// behind returns a mirror that subscribes at the relay of m.
+func behind(t *testing.T, m *view.Mirror, change ...option) *view.Mirror {
+	source := &relays{list: []*view.Relay{view.NewRelay(m, view.DefaultFeedConfig())}}
+	return newMirror(t, source, append([]option{remote}, change...)...)
+}
+
+func TestFirstLookupFromCopy(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newFarSite(t)
+		var sent atomic.Int64
+		s.far.count(func() {
+			s.far.edit = func(e *view.Event) bool {
+				sent.Add(int64(len(e.Changes)))
+				return true
+			}
+		})
+		want(t, "at the client agent", say(s.client, t, "web"), "web: a/w b/w")
+		want(t, "at the server", say(s.server, t, "db"), "db: a/d")
+		time.Sleep(time.Minute)
+		want(t, "later", say(s.client, t, "web")+", "+say(s.server, t, "db"), "web: a/w b/w, db: a/d")
+		want(t, "instances that were sent again", fmt.Sprint(sent.Load()), "0")
+		s.origin.apply(6, gone("a", "w"))
+		time.Sleep(time.Millisecond)
+		want(t, "after a change", say(s.client, t, "web"), "web: b/w")
+	})
+}
+
+// TestDrainAfterFirstLookup drains a service and cuts the link before the server's subscription has answered (R7).
+func TestDrainAfterFirstLookup(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newFarSite(t)
+		want(t, "at first", say(s.client, t, "web"), "web: a/w b/w")
+		rules := &catalog.Resolver{Service: "web", Drains: []*catalog.Drain{{ID: "drain"}}}
+		s.origin.apply(6, changefeed.Change{Op: changefeed.ResolverSet, Resolver: rules})
+		time.Sleep(500 * time.Millisecond)
+		drain := &arrival.Change{Position: arrival.Position{Cluster: "c1", Epoch: 1, Index: 6}, Services: []string{"web"}}
+		for _, m := range []*view.Mirror{s.server, s.client} {
+			if !m.Refresh(t.Context(), drain) {
+				t.Fatal("Refresh() = false, want true")
+			}
+		}
+		if n := s.far.asked(svc("web")); n != 1 || s.origin.feed.Stats().Subjects != 2 {
+			t.Fatalf("%d Asks and %+v, want one Ask that has not arrived", n, s.origin.feed.Stats())
+		}
+		s.far.isolate(true)
+		time.Sleep(10 * time.Second)
+		for name, m := range map[string]*view.Mirror{"server": s.server, "client agent": s.client} {
+			if web, st, err := m.Service(t.Context(), "", "web"); err != nil || !st.Stale || web.Rules == nil {
+				t.Errorf("the %s has %+v, %+v, %v; want a stale answer with the drain", name, web, st, err)
+			}
+		}
+	})
+}
+
+// TestFirstLookupOutlivesCopy drops the copy before the server's subscription has answered. No heartbeat may confirm the name then (R3).
+func TestFirstLookupOutlivesCopy(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newFarSite(t)
+		want(t, "at first", say(s.client, t, "web"), "web: a/w b/w")
+		s.origin.apply(6, services(100)...)
+		time.Sleep(time.Millisecond)
+		want(t, "the copy", string(s.server.Stats().Full.State), "memory")
+		s.origin.apply(7, gone("a", "w"))
+		time.Sleep(900 * time.Millisecond)
+		for name, m := range map[string]*view.Mirror{"server": s.server, "client agent": s.client} {
+			if web, st, _ := m.Service(t.Context(), "", "web"); len(web.Instances) != 1 && st.Index >= 7 {
+				t.Errorf("the %s has %d instances at index %d, want 1", name, len(web.Instances), st.Index)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		want(t, "after the answer", say(s.client, t, "web"), "web: b/w")
+	})
+}
+
+// TestAnswerOlderThanCopy has a relay whose first answer lags behind its full copy.
+func TestAnswerOlderThanCopy(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newFarSite(t)
+		s.far.count(func() {
+			s.far.edit = func(e *view.Event) bool {
+				if e.Subject == svc("web") && s.far.asked(svc("web")) == 1 {
+					e.Position.Index--
+				}
+				return true
+			}
+		})
+		want(t, "at first", say(s.client, t, "web"), "web: a/w b/w")
+		time.Sleep(5 * time.Second)
+		want(t, "sessions and Asks", fmt.Sprint(s.far.sessionsEver(), s.far.asked(svc("web"))), "1 2")
+	})
+}
