@@ -103,7 +103,6 @@ retry_interval_wan    = "30s"
 retry_max             = 0
 retry_max_wan         = 0
 reconnect_timeout     = "72h"
-reconnect_timeout_wan = "72h"
 session_grace         = "10s"
 session_ttl_min       = "10s"
 disable_remote_exec   = true

@@ -100,7 +100,7 @@ type file struct {
 	LeaveOnTerm          *bool              `hcl:"leave_on_terminate" doc:"leave gracefully on SIGTERM; default is true for clients, false for servers"`
 	SkipLeaveOnInt       *bool              `hcl:"skip_leave_on_interrupt" doc:"do not leave on SIGINT; default is false for clients, true for servers"`
 	ReconnectTimeout     *time.Duration     `hcl:"reconnect_timeout" doc:"how long a failed node is remembered"`
-	ReconnectTimeoutWAN  *time.Duration     `hcl:"reconnect_timeout_wan" doc:"how long a failed server in a remote datacenter is remembered"`
+	ReconnectTimeoutWAN  *time.Duration     `hcl:"reconnect_timeout_wan" doc:"how long a failed server in a remote datacenter is remembered; without this key, 72 hours while that datacenter runs, and for ever while all of it is silent"`
 	AdvertiseReconnect   *time.Duration     `hcl:"advertise_reconnect_timeout" doc:"client agents only: how long other agents remember this node after it fails; overrides their reconnect_timeout"`
 	EncryptKey           *string            `hcl:"encrypt" doc:"gossip encryption key: 16, 24 or 32 bytes, base64-encoded"`
 	EncryptVerifyIn      *bool              `hcl:"encrypt_verify_incoming" reload:"yes" doc:"refuse unencrypted gossip"`

@@ -34,7 +34,7 @@ func (r *resolver) gossip() Gossip {
 		}
 	}
 	for key, d := range map[string]*time.Duration{"reconnect_timeout": &g.ReconnectTimeout, "reconnect_timeout_wan": &g.ReconnectWAN} {
-		if *d < minReconnect {
+		if unset := d == &g.ReconnectWAN && f.ReconnectTimeoutWAN == nil; !unset && *d < minReconnect {
 			r.warnf(key, "%s = %s is too short: using the minimum of %s", key, *d, minReconnect)
 			*d = minReconnect
 		}
@@ -174,7 +174,7 @@ type Gossip struct {
 	// If it is zero, they use their own ReconnectTimeout.
 	AdvertiseReconnect time.Duration
 	AllowedCIDRs       []netip.Prefix // networks allowed in the LAN pool; empty allows all
-	ReconnectWAN       time.Duration  // how long a failed server in a remote datacenter is remembered
+	ReconnectWAN       time.Duration  // how long a failed server in a remote datacenter is remembered; 0 if the key is unset
 	AllowedWAN         []netip.Prefix // networks allowed in the WAN pool; empty allows all
 	Key                string         // base64 encryption key; if empty, the keyring file is used
 	VerifyIncoming     bool

@@ -94,7 +94,10 @@ func wanConfig(s *configs.Settings, nodeID string) wan.Config {
 	g, local := &cfg.Gossip, lanConfig(s, nodeID).Gossip
 	g.Bind = s.Addresses.SerfWAN
 	g.Advertise = netip.AddrPortFrom(s.Addresses.AdvertiseWAN, s.Addresses.SerfWAN.Port())
-	g.RejoinAfterLeave, g.ReconnectTimeout, g.AllowedCIDRs = s.Gossip.RejoinAfterLeave, s.Gossip.ReconnectWAN, s.Gossip.AllowedWAN
+	g.RejoinAfterLeave, g.AllowedCIDRs = s.Gossip.RejoinAfterLeave, s.Gossip.AllowedWAN
+	if s.Gossip.ReconnectWAN != 0 {
+		g.ReconnectTimeout, cfg.ExpireDatacenters = s.Gossip.ReconnectWAN, true
+	}
 	g.Encryption = local.Encryption
 	if hasPlaceholder(s) {
 		g.Advertise = netip.AddrPortFrom(cfg.Identity.WANAddr, s.Addresses.SerfWAN.Port())

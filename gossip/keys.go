@@ -102,6 +102,11 @@ func (p *Pool) EncryptsWith(key string) bool {
 // left must confirm that it encrypts with the primary key; the map gives a reason and a remedy for
 // each that does not. Both results are nil if the removal would fail anyway or change nothing.
 func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[string]string, error) {
+	return p.CheckRemovalAmong(ctx, key, relay, p.Members)
+}
+
+// CheckRemovalAmong is like CheckRemoval, for a caller that knows more members than the pool does.
+func (p *Pool) CheckRemovalAmong(ctx context.Context, key string, relay uint8, all func() []Member) (map[string]string, error) {
 	raw, err := ParseKey(key)
 	if err != nil || p.keys == nil {
 		return nil, nil // Keyring reports either error
@@ -118,7 +123,7 @@ func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[s
 		return `start it with the new key in encrypt, or give it up with "consul force-leave ` + shell.Args(m.Name) + `"`
 	}
 	members := map[string]string{}
-	for _, m := range p.Members() {
+	for _, m := range all() {
 		switch primary := list.primary[m.Name]; {
 		case m.Status == StatusLeft:
 		case m.Status == StatusFailed:

@@ -31,6 +31,8 @@ type Config struct {
 	// ChoicesPath is the file that persists which cluster is chosen for each datacenter name. If empty, the choices are kept only
 	// in memory.
 	ChoicesPath string
+	// ExpireDatacenters makes Gossip.ReconnectTimeout apply to the last servers of a datacenter too; see expiry.go.
+	ExpireDatacenters bool
 }
 
 const (
@@ -50,7 +52,7 @@ const (
 	// joinTimeout bounds each attempt to join the missing local servers.
 	joinTimeout = 10 * time.Second
 	// maxRemoved is the maximum number of removed datacenters.
-	maxRemoved = 256
+	maxRemoved = 1024
 	// resendInterval limits how often the list of removed datacenters is rebroadcast as servers join.
 	resendInterval = 10 * time.Second
 )

@@ -258,7 +258,7 @@ func (p *Pool) Problems() (out []condition.FederationProblem) {
 			Code: condition.DuplicateDatacenter.Code, Value: r.datacenter, Datacenter: r.datacenter, Text: r.text,
 		}.Advising("%s", r.advice))
 	}
-	return append(out, p.forgottenProblems()...)
+	return slices.Concat(out, p.forgottenProblems(), p.absentProblems())
 }
 
 // running returns the servers that are known to be running under the datacenter name dc, but outside the chosen cluster. The caller

@@ -17,7 +17,7 @@ const (
 	maxKnown = 4096
 	// seenInterval is how often the last-seen times of live servers are written to disk.
 	seenInterval = time.Hour
-	// lastChance is the minimum time after startup for which the saved servers are remembered.
+	// lastChance is the time after startup in which no server expires. A server that was off knows nothing about the others yet.
 	lastChance = 5 * time.Minute
 )
 
@@ -30,6 +30,8 @@ type remoteServer struct {
 	Reach                       string           `json:",omitempty"` // "host:port" at which other datacenters reach the RPC port
 	Left                        bool             `json:",omitempty"`
 	Level                       capability.Level `json:",omitempty"` // capability level when last seen; may be outdated
+	// Outlived is when this server saw another server of the datacenter leave by itself, while the recorded one had failed.
+	Outlived time.Time `json:",omitzero"`
 
 	pooled gossip.Status // last status in the pool; StatusNone if not in the pool since this agent started
 }
@@ -43,6 +45,11 @@ func toRemote(m gossip.AgentMember, seen time.Time) remoteServer {
 
 // missing reports whether the server belongs to the federation, but is unknown to the pool.
 func (r remoteServer) missing() bool { return r.pooled == gossip.StatusNone && !r.Left }
+
+// failed reports whether the server is missing, or had failed when the pool last listed it.
+func (r remoteServer) failed() bool {
+	return r.missing() || (r.pooled == gossip.StatusFailed && !r.Left)
+}
 
 func (r remoteServer) valid() bool {
 	return r.member().Server != nil && gossip.ValidName(r.Name) == nil && strings.HasSuffix(r.Name, "."+r.Datacenter)
@@ -59,25 +66,28 @@ func (r remoteServer) member() gossip.AgentMember {
 	})
 }
 
-// knownServers remembers the servers of other datacenters on disk. The gossip library keeps failed members in memory only, so a
-// restart would forget a datacenter that is cut off.
+// knownServers remembers the servers of other datacenters on disk. The gossip library keeps failed members in memory only, and drops
+// them after a timeout, so it would forget a datacenter that is cut off. expiry.go says when a record ends.
 //
-// A server is forgotten once it has not been seen for reconnect_timeout_wan. A server that left is remembered just as long, so that
-// peers that missed the leave can be corrected.
+// The record of a server that has left stays until the table is full, so that peers that missed the leave can be corrected.
 type knownServers struct {
 	path    string // "" keeps nothing on disk
 	own     string // the local datacenter
 	timeout time.Duration
+	limited bool // Config.ExpireDatacenters
+	started time.Time
 
 	mu      sync.Mutex
 	servers map[string]remoteServer // by name
+	forced  map[string]time.Time    // when an operator last ran force-leave, for the names in servers
 	dirty   bool                    // servers differs from the file
 	erased  bool                    // this server has left the pool
 }
 
 func newKnownServers(cfg Config) *knownServers {
 	return &knownServers{
-		path: cfg.KnownPath, own: cfg.Identity.Datacenter, timeout: cfg.Gossip.ReconnectTimeout, servers: map[string]remoteServer{},
+		path: cfg.KnownPath, own: cfg.Identity.Datacenter, timeout: cfg.Gossip.ReconnectTimeout, limited: cfg.ExpireDatacenters,
+		started: time.Now(), servers: map[string]remoteServer{}, forced: map[string]time.Time{},
 	}
 }
 
@@ -103,12 +113,7 @@ func (k *knownServers) load() error {
 	if err := readJSON(k.path, &saved); err != nil {
 		return err
 	}
-	// A server that was off for longer than the timeout knows nothing about the others, so it tries to reach them before forgetting them.
-	oldest := time.Now().Add(min(lastChance, k.timeout) - k.timeout)
 	for _, r := range saved {
-		if !r.Left && r.Seen.Before(oldest) {
-			r.Seen = oldest
-		}
 		k.adopt(r)
 	}
 	return nil
@@ -163,17 +168,34 @@ func (k *knownServers) get(name string) (remoteServer, bool) {
 	return r, ok
 }
 
-// put stores r if there is room. The caller holds k.mu.
+// put stores r. A full table drops its oldest record of a server that has left, or else r. The caller holds k.mu.
 func (k *knownServers) put(r remoteServer) {
-	if _, ok := k.servers[r.Name]; ok || len(k.servers) < maxKnown {
-		k.servers[r.Name], k.dirty = r, true
+	if _, ok := k.servers[r.Name]; !ok && len(k.servers) >= maxKnown {
+		var oldest remoteServer
+		for _, other := range k.servers {
+			if other.Left && (!oldest.Left || other.Seen.Before(oldest.Seen)) {
+				oldest = other
+			}
+		}
+		if !oldest.Left {
+			return
+		}
+		k.drop(oldest.Name)
 	}
+	k.servers[r.Name], k.dirty = r, true
+}
+
+// drop deletes a record. The caller holds k.mu.
+func (k *knownServers) drop(name string) {
+	delete(k.servers, name)
+	delete(k.forced, name)
+	k.dirty = true
 }
 
 // adopt stores a record from disk or from another server. It ignores a record that is invalid or expired, or if this server has
 // newer or first-hand information.
 func (k *knownServers) adopt(r remoteServer) {
-	if !r.valid() || r.Datacenter == k.own || time.Since(r.Seen) > k.timeout {
+	if !r.valid() || r.Datacenter == k.own || (k.limited && k.overdue(r)) {
 		return
 	}
 	if now := time.Now(); r.Seen.After(now) { // a timestamp in the future must not delay expiry
@@ -187,45 +209,62 @@ func (k *knownServers) adopt(r remoteServer) {
 	}
 }
 
-// markLeft marks a server as left if it is known from disk but missing from the pool.
+// markLeft marks a failed server as left. The next update undoes that if the pool still lists the server.
 func (k *knownServers) markLeft(name string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if r, ok := k.servers[name]; ok && r.missing() {
+	if r, ok := k.servers[name]; ok && r.failed() {
 		r.Left, r.Seen = true, time.Now()
 		k.put(r)
 	}
 }
 
-// update brings the records up to date with the pool's members and the removed datacenters. It refreshes a live server's Seen time
-// once that time is older than renewAfter.
-func (k *knownServers) update(members []gossip.AgentMember, removed func(dc string) bool, renewAfter time.Duration) {
+// poolFacts is what knownServers.update learns from the pool.
+type poolFacts struct {
+	members []gossip.AgentMember
+	removed func(dc string) bool
+	chosen  func(dc string) choice
+}
+
+// inChosen reports whether m is a server of the cluster that is used for its datacenter.
+func (f poolFacts) inChosen(m gossip.AgentMember) bool {
+	return m.Server != nil && m.Server.Cluster == f.chosen(m.Server.Datacenter).Cluster
+}
+
+// update brings the records up to date with the pool. It refreshes a live server's Seen time once that time is older than renewAfter.
+func (k *knownServers) update(f poolFacts, renewAfter time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
 	names, ids := map[string]bool{}, map[string]bool{}
-	for _, m := range members {
+	for _, m := range f.members {
 		names[m.Name], ids[m.ID] = true, true
 		if m.Server == nil || m.Server.Datacenter == k.own {
 			continue
 		}
 		old := k.servers[m.Name]
-		if toRemote(m, old.Seen) != old || (m.Status == gossip.StatusAlive && now.Sub(old.Seen) >= renewAfter) {
+		if k.leftByItself(old, m) && f.inChosen(m) {
+			k.markOutlived(m.Server.Datacenter)
+		}
+		same := toRemote(m, old.Seen)
+		same.Outlived = old.Outlived
+		if same != old || (m.Status == gossip.StatusAlive && now.Sub(old.Seen) >= renewAfter) {
 			k.put(toRemote(m, now))
 		}
 	}
 	for name, r := range k.servers {
-		switch {
-		case names[name]:
-		case now.Sub(r.Seen) > k.timeout:
-			delete(k.servers, name)
-			k.dirty = true
-		case r.pooled != gossip.StatusNone, r.missing() && (ids[r.ID] || removed(r.Datacenter)): // pruned, renamed or forgotten
-			if !r.Left {
-				r.Left, r.Seen = true, now
-			}
-			r.pooled = gossip.StatusNone
-			k.put(r)
+		if names[name] {
+			continue
+		}
+		// A failed server that vanishes from the pool was reaped, and is now missing. If it was pruned, Pool.noteEvent finds out.
+		next := r
+		next.pooled = gossip.StatusNone
+		pruned, renamed := !r.failed(), ids[r.ID]
+		if !r.Left && (pruned || renamed || f.removed(r.Datacenter)) {
+			next.Left, next.Seen = true, now
+		}
+		if next != r {
+			k.put(next)
 		}
 	}
 }

@@ -67,18 +67,21 @@ func (p *Pool) hasNewBranch() bool {
 }
 
 // watchLinks triggers a gossip.Resync event whenever a link changes, so that the reader of Events rereads the servers.
-// It also repeats the list of removed datacenters once a returning branch has had time to join. Other servers get that list in
+// It also repeats which datacenters were removed or have left, once a returning branch has had time to join. Other servers get that in
 // reply to their reports, but the hub drops a branch's reports.
 func (p *Pool) watchLinks(ctx context.Context) {
 	var resend <-chan time.Time
 	for {
-		if resend == nil && p.removed.any() && p.hasNewBranch() {
+		if resend == nil && p.hasNewBranch() {
 			resend = time.After(resendInterval)
 		}
 		select {
 		case <-resend:
 			resend = nil
-			p.broadcast()
+			if p.removed.any() {
+				p.broadcast()
+			}
+			p.reportEnded()
 			continue
 		case <-p.deps.Paths.Links().Changed():
 		case <-ctx.Done():

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// A missing server is in knownServers but not in the pool, because this server has restarted since their last contact. This file
-// lists missing servers as failed, rejoins them, and reconciles their records with the other servers.
+// A missing server is in knownServers but not in the pool, because this server has restarted since their last contact, or because
+// serf has reaped it. This file lists missing servers as failed, rejoins them, and reconciles their records with the other servers.
 
 const (
 	// serverNotice is the name of the gossip event that carries a serverReport.
@@ -27,6 +27,8 @@ const (
 	reportDelay = 2 * time.Second
 	// expiryInterval is how often missing servers are checked for expiry.
 	expiryInterval = time.Minute
+	// slowRedial is the interval between attempts to join a server that has been failed for longer than the reconnect timeout.
+	slowRedial = time.Minute
 )
 
 // serverReport says that a remote server has failed or left.
@@ -41,9 +43,11 @@ type serverReport struct {
 
 // Members returns all members regardless of status, sorted by name. Servers known only from disk are listed as failed.
 func (p *Pool) Members() []gossip.AgentMember {
-	missing := p.known.list(remoteServer.missing) // read this list first, so that a server that joins meanwhile is in at least one list
+	// This list is read first, so that a server that joins meanwhile is in at least one list. It includes the pool's failed servers,
+	// because serf reaps them before their records are updated.
+	failed := p.known.list(remoteServer.failed)
 	members := p.AgentPool.Members()
-	for _, r := range missing {
+	for _, r := range failed {
 		pooled := slices.ContainsFunc(members, func(m gossip.AgentMember) bool { return m.Name == r.Name || m.ID == r.ID })
 		if !pooled && !p.removed.has(r.Datacenter) {
 			members = append(members, r.member())
@@ -51,6 +55,16 @@ func (p *Pool) Members() []gossip.AgentMember {
 	}
 	slices.SortFunc(members, func(a, b gossip.AgentMember) int { return strings.Compare(a.Name, b.Name) })
 	return members
+}
+
+// CheckRemoval is like gossip.Pool.CheckRemoval, but also considers the missing servers.
+func (p *Pool) CheckRemoval(ctx context.Context, key string, relay uint8) (map[string]string, error) {
+	return p.CheckRemovalAmong(ctx, key, relay, func() (all []gossip.Member) {
+		for _, m := range p.Members() {
+			all = append(all, m.Member)
+		}
+		return all
+	})
 }
 
 // Leave announces that this server is leaving. Unless rejoin_after_leave is set, it also erases the saved remote datacenters, so
@@ -71,7 +85,7 @@ func (p *Pool) Leave(ctx context.Context) error {
 func (p *Pool) remember(renewAfter time.Duration) {
 	p.remembering.Lock()
 	defer p.remembering.Unlock()
-	p.known.update(p.AgentPool.Members(), p.removed.has, renewAfter)
+	p.known.update(p.poolFacts(), renewAfter)
 	err := errors.Join(p.updateChoices(), p.known.save(), p.removed.retrySave())
 	p.setPaths()
 	if err != nil && !p.saveFailed {
@@ -79,6 +93,10 @@ func (p *Pool) remember(renewAfter time.Duration) {
 			"check the file's disk and permissions", zap.String("file", p.known.path), zap.Error(err))
 	}
 	p.saveFailed = err != nil
+}
+
+func (p *Pool) poolFacts() poolFacts {
+	return poolFacts{members: p.AgentPool.Members(), removed: p.removed.has, chosen: p.choices.get}
 }
 
 // missingChanged saves the known servers and triggers a gossip.Resync event, so that the reader of Events rereads the members.
@@ -98,6 +116,7 @@ func (p *Pool) keepKnown(ctx context.Context) {
 			p.remember(seenInterval)
 		case <-tick.C:
 			before := len(p.known.list(remoteServer.missing))
+			p.expireKnown()
 			p.remember(seenInterval)
 			if len(p.known.list(remoteServer.missing)) != before {
 				p.missingChanged()
@@ -113,8 +132,13 @@ func (p *Pool) keepKnown(ctx context.Context) {
 func (p *Pool) joinKnown(ctx context.Context) {
 	tick := time.NewTicker(p.cfg.Gossip.Timers.ReconnectInterval)
 	defer tick.Stop()
+	var triedAll time.Time
 	for {
-		for batch := range p.QuickestFirst(p.Reachable(ctx, p.missingAddresses())) {
+		due := func(r remoteServer) bool { return r.missing() && !p.known.overdue(r) }
+		if time.Since(triedAll) >= slowRedial {
+			due, triedAll = remoteServer.missing, time.Now()
+		}
+		for batch := range p.QuickestFirst(p.Reachable(ctx, p.addressesOf(due))) {
 			p.joinIfMissing(ctx, batch)
 		}
 		select {
@@ -127,7 +151,7 @@ func (p *Pool) joinKnown(ctx context.Context) {
 
 func (p *Pool) joinIfMissing(ctx context.Context, addrs []string) {
 	for _, addr := range addrs {
-		if !slices.Contains(p.missingAddresses(), addr) { // an earlier join has already found this server
+		if !slices.Contains(p.addressesOf(remoteServer.missing), addr) { // an earlier join has already found this server
 			continue
 		}
 		if _, err := p.Pool.Join(ctx, []string{addr}, true); err != nil {
@@ -137,14 +161,14 @@ func (p *Pool) joinIfMissing(ctx context.Context, addrs []string) {
 	}
 }
 
-// missingAddresses returns the gossip addresses of missing servers, without those that a live member has taken over.
-func (p *Pool) missingAddresses() (addrs []string) {
-	missing := p.known.list(remoteServer.missing)
-	if len(missing) == 0 {
+// addressesOf returns the gossip addresses of the known servers that match, without those that a live member has taken over.
+func (p *Pool) addressesOf(match func(remoteServer) bool) (addrs []string) {
+	servers := p.known.list(match)
+	if len(servers) == 0 {
 		return nil
 	}
 	members := p.AgentPool.Members()
-	for _, r := range missing {
+	for _, r := range servers {
 		taken := func(m gossip.AgentMember) bool { return m.Status == gossip.StatusAlive && m.AddrPort() == r.Addr }
 		if !slices.ContainsFunc(members, taken) {
 			addrs = append(addrs, r.Addr.String())
@@ -153,7 +177,7 @@ func (p *Pool) missingAddresses() (addrs []string) {
 	return addrs
 }
 
-// reportAfterJoins gossips serverReports after a server has joined or restarted. It reports the servers known only from disk, so
+// reportAfterJoins gossips serverReports after a server has joined, restarted or been reaped. It reports the missing servers, so
 // that any peer that saw them leave can send a correction. If the joining server is in the local datacenter, it may have an empty
 // disk, so failed servers are reported too.
 func (p *Pool) reportAfterJoins(ctx context.Context) {
@@ -183,17 +207,22 @@ func (p *Pool) reportAfterJoins(ctx context.Context) {
 
 // noteEvent updates the known servers after a change of the members.
 func (p *Pool) noteEvent(e gossip.Event) {
+	reaped := e.Kind == gossip.Reaped && e.Member.Status == gossip.StatusFailed
+	if e.Kind == gossip.Reaped && e.Member.Status == gossip.StatusLeft { // serf marks a member as left before it prunes it
+		p.known.markLeft(e.Member.Name)
+	}
 	p.remember(seenInterval)
-	if (e.Kind != gossip.Joined && e.Kind != gossip.Updated) || e.Member.Name == p.cfg.name() {
+	if (e.Kind != gossip.Joined && e.Kind != gossip.Updated && !reaped) || e.Member.Name == p.cfg.name() {
 		return
 	}
 	select {
-	case p.joined <- e.Member.Tags["dc"] == p.cfg.Identity.Datacenter:
+	case p.joined <- !reaped && e.Member.Tags["dc"] == p.cfg.Identity.Datacenter:
 	default: // nothing drains the channel once this server is leaving
 	}
 }
 
 func (p *Pool) report(r remoteServer, prune bool) {
+	r.Outlived = time.Time{} // only a witness may use it
 	out := serverReport{Server: r, From: p.cfg.Identity.Datacenter, Prune: prune}
 	if c := p.choices.get(r.Datacenter); c.Cluster != "" && !r.Left {
 		out.Chosen = announcement{choice: c, datacenter: r.Datacenter}.String()
@@ -210,6 +239,23 @@ func (p *Pool) report(r remoteServer, prune bool) {
 	if err != nil {
 		p.deps.Logger.Debug("could not tell the other servers about a remote server", zap.String("server", r.Name), zap.Error(err))
 	}
+}
+
+// reportEnded gossips the leaves of the servers whose datacenter has no other server left.
+func (p *Pool) reportEnded() {
+	for _, r := range p.ended() {
+		p.report(r, false)
+	}
+}
+
+// ended returns the servers of the datacenters that were not removed, but whose servers have all left.
+func (p *Pool) ended() []remoteServer {
+	exists := map[string]bool{}
+	all := p.known.list(func(remoteServer) bool { return true })
+	for _, r := range all {
+		exists[r.Datacenter] = exists[r.Datacenter] || !r.Left
+	}
+	return slices.DeleteFunc(all, func(r remoteServer) bool { return exists[r.Datacenter] || p.removed.has(r.Datacenter) })
 }
 
 // receiveReport applies another server's serverReport. If the report is outdated, it gossips a correction instead.
@@ -244,15 +290,20 @@ func (p *Pool) ForceLeave(name string, prune bool) error {
 	_, pooled := p.Member(name)
 	r, known := p.known.get(name)
 	switch {
-	case !pooled && known && r.missing():
+	case !pooled && known && r.failed():
 		p.known.markLeft(name)
 		p.missingChanged()
 	case !pooled:
 		return p.AgentPool.ForceLeave(name+"."+p.cfg.Identity.Datacenter, prune)
 	default:
+		if known && !r.failed() && !r.Left {
+			p.known.noteForced(name)
+			_ = p.UserEvent(forcedNotice, []byte(name), false) // it fails only if the pool is closed, which ForceLeave reports
+		}
 		if err := p.AgentPool.ForceLeave(name, prune); err != nil {
 			return err
 		}
+		p.known.markLeft(name)
 	}
 	if known && r.pooled != gossip.StatusAlive { // other servers may know this member only from disk, where serf's leave does not reach
 		r.Left, r.Seen = true, time.Now()

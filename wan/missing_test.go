@@ -187,22 +187,6 @@ func TestLeftDatacenterStaysGone(t *testing.T) {
 	})
 }
 
-func TestMissingServerExpires(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := joinedByHand(t)
-		defer l.close()
-		l.loseSecond()
-		l.stop(1, 1)
-		l.stop(1, 2)
-		time.Sleep(DefaultConfig().Gossip.ReconnectTimeout - 10*time.Minute)
-		l.open(1, 1)
-		l.await(0, "dc2 is still known", l.list("dc1 dc2"))
-		l.await(12*time.Minute, "dc2 expires", l.list("dc1"))
-		l.open(1, 2)
-		l.await(lastChance+2*expiryInterval, "dc2 expires on the other disk too", l.list("dc1"))
-	})
-}
-
 // TestAllAreOffForLong has no retry_join_wan, so only the saved servers can bring the datacenters together again.
 func TestAllAreOffForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

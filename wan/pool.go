@@ -161,6 +161,8 @@ func (p *Pool) forwardEvents(ctx context.Context) {
 				p.receive(e.User.Payload)
 			case serverNotice:
 				p.receiveReport(e.User.Payload)
+			case forcedNotice:
+				p.known.noteForced(string(e.User.Payload))
 			case duplicateEvent:
 				p.receiveExcluded(e.User.Payload)
 			}

@@ -32,6 +32,7 @@ type lab struct {
 	net   *memnet.Net
 	dir   string
 	build string           // of the servers that are opened next
+	edit  func(*Config)    // changes the configuration of the servers that are opened next; may be nil
 	pools map[string]*Pool // by name, as n1.dc1
 	mu    sync.Mutex
 	near  map[string][]gossip.ServerMember // guarded by mu
@@ -54,6 +55,9 @@ func (l *lab) config(dc, i int, join ...string) Config {
 	c.RetryJoin = join
 	c.RemovedPath = filepath.Join(l.dir, fmt.Sprintf("forgotten-%d-%d.json", dc, i))
 	c.KnownPath = filepath.Join(l.dir, fmt.Sprintf("known-%d-%d.json", dc, i))
+	if l.edit != nil {
+		l.edit(&c)
+	}
 	return c
 }
 

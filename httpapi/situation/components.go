@@ -15,6 +15,7 @@ import (
 	"consul.internal/httpapi/steered"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/view/datacenters"
@@ -123,6 +124,8 @@ func (r *reportBuilder) readComponent(ctx context.Context, c Component) {
 			title = "A server has an unused recovery"
 		case found.Code == condition.ServerOfOtherDatacenter.Code:
 			title = "The servers disagree about their datacenter"
+		case found.Code == condition.DatacenterAbsent.Code:
+			title = Naming("datacenter", summary.Few(found.Subjects), "has been silent for days", "have been silent for days")
 		case found.Severity == condition.Unknown: // a component that has answered in part does not change the exit code
 			found.Severity = condition.Advice
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/inquiry"
 )
 
@@ -97,6 +98,9 @@ func (r *Report) Judged() *Report {
 	for i := range r.Gaps {
 		g := &r.Gaps[i]
 		g.State, g.Text = Degraded, textOf(g.Cause)
+		if g.Cause == inquiry.Silent {
+			g.Text += fmt.Sprintf(`; if it is gone for good, run "consul federation forget %s"`, shell.Args(g.Datacenter))
+		}
 		if g.Cause.IsUnknown() {
 			g.State = Unknown
 		}

@@ -6,7 +6,7 @@ func federationGroup() Group {
 		RemotePortNotForwarded, NoReturnPath, LinkFails, LargePacketsDropped, RemoteNamesRefused, RemoteDataOlder,
 		DuplicateDatacenter, ReplicationFails, ReplicationStopped, PrimaryLostData, PromotionNotFollowed, ChangesSaved,
 		ChangesUnsaved, FederationOther, FollowedCertificate, FollowedBlockDiffers, FollowedProblem, FollowedUnreachable,
-		FollowedTokenNarrow, FollowedUnencrypted, FollowedTokenExpires, ForgottenDatacenterRuns,
+		FollowedTokenNarrow, FollowedUnencrypted, FollowedTokenExpires, ForgottenDatacenterRuns, DatacenterAbsent,
 	}}
 }
 
@@ -14,11 +14,20 @@ var (
 	DatacenterLost = Problem{
 		Code: "datacenter-lost", Topic: "wan", Severity: Down,
 		Meaning: "No current names come from a datacenter, so failover passes over it.",
-		Follows: []Code{"changes-unconfirmed", "root-withheld", "hub-lost"},
+		Follows: []Code{"changes-unconfirmed", "root-withheld", "hub-lost", "datacenter-absent"},
 		Remedy: do(`run "%s" on its servers, and start those that are stopped; if they are healthy, "%s" on a server here checks the path`,
 			cmd{"consul", "status"}, cmd{"consul", "doctor"}),
 		OnlyIf: "it is gone for good",
 		Final:  do(`see "A datacenter that will not return" in docs/guides/recovery.md`),
+	}
+	DatacenterAbsent = Problem{
+		Code: "datacenter-absent", Topic: "wan", Severity: Down,
+		Meaning: "No server of a datacenter has been seen for 72 hours. It stays known until an operator removes it.",
+		Follows: []Code{"changes-unconfirmed", "root-withheld"},
+		Remedy:  do("if it will return, start its servers or repair the path"),
+		OnlyIf:  "it is gone for good",
+		Final: do(`run "%s", or for an enrolled site "%s"`,
+			cmd{"consul", "federation", "forget", "{SITE}"}, cmd{"consul", "revoke", "-site={SITE}"}),
 	}
 	DatacenterStale = Problem{
 		Code: "datacenter-stale", Topic: "wan", Severity: Degraded,

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/capability"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
@@ -75,8 +76,15 @@ func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
 		return nil
 	}
 	slices.Sort(outdated)
-	return fault.Newf(fault.Conflict, "%s need release %s on the servers of all datacenters: upgrade %s first, "+
-		"or remove those that are gone for good with \"consul force-leave -wan\"", what, release, SomeOf(outdated))
+	return fault.Newf(fault.Conflict, "%s need release %s on the servers of all datacenters: upgrade %s first, %s",
+		what, release, SomeOf(outdated), OrRemove(outdated[0]))
+}
+
+// OrRemove returns the alternative to upgrading servers of other datacenters. The name in the WAN pool of one of them is the example.
+func OrRemove(server string) string {
+	datacenter := server[strings.LastIndex(server, ".")+1:]
+	return fmt.Sprintf(`or remove those that are gone for good with "consul force-leave -wan", `+
+		`and a whole datacenter with "consul federation forget %s"`, shell.Args(datacenter))
 }
 
 // RemoteServer is a server of another datacenter, as the WAN pool knows it.

@@ -126,9 +126,8 @@ func (s *Replicator) checkReleases(out *promotion.Outcome) error {
 	slices.Sort(unknown)
 	if len(outdated) > 0 {
 		return fault.Newf(fault.Conflict, "datacenter %s cannot be promoted, "+
-			"because these servers run an earlier release that would ignore the promotion: %s; "+
-			`upgrade them, or remove those that are gone for good with "consul force-leave -wan"`,
-			s.Config.Datacenter, backend.SomeOf(outdated))
+			"because these servers run an earlier release that would ignore the promotion: %s; upgrade them, %s",
+			s.Config.Datacenter, backend.SomeOf(outdated), backend.OrRemove(outdated[0]))
 	}
 	if len(unknown) > 0 {
 		out.Warnings = append(out.Warnings,

@@ -75,6 +75,7 @@ var notRun = map[string]string{
 	"the command would set the host's clock": "clock-differs clock-drifts clock-not-synchronised certificate-not-yet-valid",
 	"the command needs the user consul":      "data-missing",
 	"followed in test/scenario/histories":    "kept-history-missing recovery-superseded",
+	"followed in test/scenario/federation":   "datacenter-absent",
 	"not yet provoked": `servers-without-data data-of-other-user data-unreadable root-expires server-may-follow-thief tls-off
 		tls-file-invalid certificate-invalid authority-expires certificate-expires remote-server-stopped remote-names-refused
 		followed-block-differs followed-token-expires`,
