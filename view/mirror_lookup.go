@@ -325,7 +325,7 @@ func (m *Mirror) errLate(s Subject) error {
 	case m.upstream.unserved != nil:
 		return m.upstream.unserved
 	case m.judge.Lost:
-		return m.entries.errUnknown(s, "that datacenter is lost")
+		return m.entries.errUnknown(s, `that datacenter is lost; if it is gone for good, run "consul federation forget `+m.cfg.Datacenter+`"`)
 	case !m.upstream.connected():
 		return m.entries.errUnknown(s, "no server can be reached that serves it")
 	}
