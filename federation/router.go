@@ -284,7 +284,7 @@ func (r *Router) firstToAnswer(ctx context.Context, servers []Server) int {
 // answeringFirst pings the servers and moves the first responder to the front. Failures tend to
 // be correlated, and trying each unresponsive server in turn would cost a full timeout.
 func (r *Router) answeringFirst(ctx context.Context, set *serverSet, servers []Server) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := rpc.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if i := r.firstToAnswer(ctx, servers); i > 0 {
 		servers[0], servers[i] = servers[i], servers[0]

@@ -112,7 +112,7 @@ func (s operatorAPI) drainable(ctx context.Context, dc string) error {
 // leaderless reports whether a datacenter has no leader or does not answer. It calls StatusLeader, which needs no token and which
 // servers of every release relay.
 func leaderless(ctx context.Context, c rpc.Caller, dc string) bool {
-	ctx, cancel := context.WithTimeout(ctx, drainLeaderWait)
+	ctx, cancel := rpc.WithTimeout(ctx, drainLeaderWait)
 	defer cancel()
 	_, err := rpc.Call(ctx, c, rpc.StatusLeader, &rpc.StatusRequest{Target: rpc.Target{Datacenter: dc}, Awaited: true})
 	return isOutage(err)

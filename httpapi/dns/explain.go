@@ -54,7 +54,7 @@ func addHidden(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	if e.Datacenter == "any" || e.Datacenter == "all" {
 		return // instances in several datacenters cannot be distinguished
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
+	ctx, cancel := rpc.WithTimeout(r.Context(), hiddenTimeout)
 	defer cancel()
 	out, err := rpc.Call(ctx, b.Caller, rpc.HealthService, &rpc.ServiceRequest{Service: e.Label, ReadOptions: rpc.ReadOptions{
 		Target: rpc.Target{Datacenter: e.Datacenter, Token: edge.Token(r)}, Consistency: rpc.Stale,

@@ -2,7 +2,6 @@ package dns
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/http"
 
@@ -15,7 +14,7 @@ import (
 // explainQuery adds the instances that a prepared query has not selected. The DNS server only
 // knows the result, so the definition and the instances are read with the request's token.
 func explainQuery(r *http.Request, b *edge.Base, e *dnsserver.Explanation) error {
-	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
+	ctx, cancel := rpc.WithTimeout(r.Context(), hiddenTimeout)
 	defer cancel()
 	opts := rpc.ReadOptions{Target: rpc.Target{Datacenter: e.Datacenter, Token: edge.Token(r)}, Consistency: rpc.Stale}
 	def, err := rpc.Call(ctx, b.Caller, rpc.QueryExplain, &rpc.QueryExecuteRequest{ReadOptions: opts, Query: e.Label})

@@ -2,7 +2,6 @@ package dns
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
+	"consul.internal/rpc"
 	"consul.internal/steer"
 )
 
@@ -22,7 +22,7 @@ func needZone(r *http.Request, b *edge.Base, e *dnsserver.Explanation) error {
 	if b.Guard == nil || e.Record == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
+	ctx, cancel := rpc.WithTimeout(r.Context(), hiddenTimeout)
 	defer cancel()
 	who, err := b.Guard.PrincipalIn(ctx, b.Settings().Datacenter, edge.Token(r))
 	if err != nil {
@@ -84,7 +84,7 @@ func withhold(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	if !mayReveal {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), hiddenTimeout)
+	ctx, cancel := rpc.WithTimeout(r.Context(), hiddenTimeout)
 	defer cancel()
 	own := b.Settings().Datacenter
 	reads := func(datacenter string, what acl.Resource, name string) bool {

@@ -17,7 +17,7 @@ const leaderWait = 500 * time.Millisecond
 // if the servers remember no removal that the token may read.
 func (b *Base) RemovedName(ctx context.Context, target rpc.Target, service, record string) string {
 	in := rpc.RemovalFindRequest{ReadOptions: rpc.ReadOptions{Target: target}, Service: service, Record: record}
-	short, cancel := context.WithTimeout(ctx, leaderWait)
+	short, cancel := rpc.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	out, err := rpc.Call(short, b.Caller, rpc.RemovalFind, new(in))
 	if err != nil {

@@ -59,7 +59,7 @@ func (c *call) lacksLeader() bool {
 // unresponsive.
 func (c *call) patience() (context.Context, context.CancelFunc) {
 	if c.availability.silent(c.dc) && c.section() != "datacenters" {
-		return context.WithTimeout(c.r.Context(), probeTimeout)
+		return rpc.WithTimeout(c.r.Context(), probeTimeout)
 	}
 	return context.WithCancel(c.r.Context())
 }

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"slices"
 	"time"
@@ -31,7 +30,7 @@ type changesData struct {
 // each change. In all other cases, and as a fallback, any server answers.
 func (d *changesData) read(c *call, pg *page, in rpc.HistoryRequest) (*rpc.HistoryReply, error) {
 	if d.Tokens && !c.lacksLeader() {
-		ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)
+		ctx, cancel := rpc.WithTimeout(c.r.Context(), probeTimeout)
 		defer cancel()
 		in.ReadOptions = c.current()
 		if out, err := rpc.Call(ctx, c.Caller, rpc.HistoryList, new(in)); err == nil {

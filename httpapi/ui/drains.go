@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"maps"
 	"net/url"
@@ -42,7 +41,7 @@ type drainsSection struct {
 
 // drainsOf loads the drains section for dc, which need not be the page's datacenter. It takes at most asideTimeout.
 func drainsOf(c *call, pg *page, dc string) *drainsSection {
-	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
 	there := c.with(ctx).in(dc)
 	s := readDrains(there, pg, "", nil)
@@ -217,7 +216,7 @@ func (d *drainsData) preview(c *call, pg *page) error {
 	if err = cmp.Or(err, c.unblocked("/v1/drain")); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.r.Context(), drainTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), drainTimeout)
 	defer cancel()
 	out, err := rpc.Call(ctx, c.Caller, rpc.DrainPreview, &rpc.DrainRequest{Target: c.target(), Order: order})
 	if err != nil {
@@ -274,7 +273,7 @@ func (c *call) afterDrain(f url.Values) string {
 
 // changeDrain starts or ends a drain.
 func changeDrain(c *call) (any, error) {
-	ctx, cancel := context.WithTimeout(c.r.Context(), drainTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), drainTimeout)
 	defer cancel()
 	f := c.r.PostForm
 	var out *rpc.DrainReply

@@ -150,7 +150,7 @@ func (c *call) hasCreatedToken() bool {
 // dropTokens makes the browser forget its tokens, and reports whether one of the button's tokens stays valid. A pasted token may be in
 // use elsewhere, so it is not deleted.
 func (c *call) dropTokens() (remains bool) {
-	ctx, cancel := context.WithTimeout(c.r.Context(), primaryTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), primaryTimeout)
 	defer cancel()
 	created := slices.DeleteFunc(c.r.Cookies(), func(k *http.Cookie) bool { return !strings.HasPrefix(k.Name, createdCookie) || k.Value == "" })
 	for _, cookie := range created[:min(len(created), maxCreated)] {

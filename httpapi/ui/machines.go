@@ -113,7 +113,7 @@ func (d *machinesData) listMachines(c *call, pg *page, all []*trust.Machine) {
 	})
 	d.Machines, d.pager = paginate(c, d.Machines, nodesPerPage)
 	pg.interval = machinesInterval
-	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
 	began := time.Now()
 	var wg sync.WaitGroup

@@ -21,7 +21,7 @@ import (
 // readMarks reads the traffic policies for a list of services, and makes any list update when a drain starts or ends. On error,
 // the list is shown without these marks.
 func (d *summaryData) readMarks(c *call, pg *page, list string) {
-	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
 	c = c.with(ctx)
 	if c.allowed(acl.Operator, "", acl.Read) {
@@ -78,7 +78,7 @@ func (c *call) markAliases(pg *page, rows []recordRow) {
 	if c.DNS == nil || c.dc != c.Settings().Datacenter || !c.allowed(acl.Agent, c.Settings().NodeName, acl.Read) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
 	for i, row := range rows {
 		if row.Type == dnszone.ALIAS && len(row.Data) > 0 && (row.Datacenter == "" || catalog.EqualFold(row.Datacenter, c.dc)) {

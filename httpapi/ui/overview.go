@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"time"
 
 	"consul.internal/acl"
@@ -73,7 +72,7 @@ func overview(c *call, pg *page) error {
 		n.FailedOver = d.FailedOver(n.Down)
 	}
 
-	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
 	now := scene{call: c, federation: f, overviewData: d}
 	f.Hub.Servers = cmp.Or(f.Hub.Servers, report.Servers.Voters)

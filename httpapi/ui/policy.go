@@ -201,7 +201,7 @@ func editedPolicy(service string, stored *configentry.Entry, f url.Values) (*con
 func policyFormOf(c *call, service string) (form *policyForm, draft policyFunc) {
 	const kind = configentry.KindTrafficPolicy
 	known := c.datacenters(c)
-	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
 	primary := c.with(ctx).inPrimary()
 	stored, err := readEntry(primary, primary.options(), kind, service)

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -105,7 +104,7 @@ func wildcardFor(z *dnszone.Zone, name, dc string) []*dnszone.Set {
 // findElsewhere searches the services of the other datacenters. Results from the preferred datacenter come first.
 func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 	g := hitGroup{Title: "Services in other datacenters"}
-	ctx, cancel := context.WithTimeout(c.r.Context(), remoteSearchTime)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), remoteSearchTime)
 	defer cancel()
 	in := &rpc.DatacentersRequest{ReadOptions: c.options()}
 	in.Datacenter = ""

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -59,7 +58,7 @@ func servers(c *call, pg *page) error {
 		d.Voters, d.Dead = situation.VotersOf(d.Raft, nil)
 	}
 	if d.Leader != "" { // only a leader has autopilot's state
-		short, cancel := context.WithTimeout(ctx, probeTimeout)
+		short, cancel := rpc.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		if d.State, err = rpc.Call(short, c.Caller, rpc.AutopilotState, &rpc.AutopilotRequest{ReadOptions: c.current()}); err != nil {
 			d.StateProblem, _ = problemOf(err)

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -204,7 +203,7 @@ func (d *serviceData) loadElsewhere(c *call, pg *page) {
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(summary.Natural(a), summary.Natural(b)) })
 	names, d.pager = paginate(c, names, instancesPerPage)
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(c.r.Context(), asideTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), asideTimeout)
 	defer cancel()
 	d.Elsewhere = make([]serviceThere, len(names))
 	var wg sync.WaitGroup

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -192,7 +191,7 @@ func (f *federation) worst(n int) []*site {
 // RPC fails, its data is omitted.
 func (f *federation) inspect(c *call, pg *page, sites []*site) {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(c.r.Context(), probeTimeout)
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), probeTimeout)
 	defer cancel()
 	operator := c.allowed(acl.Operator, "", acl.Read)
 	var wg sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/rpc"
 	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
 )
@@ -28,9 +29,9 @@ func largeValue() string {
 }
 
 // withPath runs test with TLS on a federation in which dc2 is behind the path. hubs is as for lab.WithLinks.
-func withPath(t *testing.T, keys string, hubs map[string]string, path lab.Path, test func(s *lab.Sites)) {
+func withPath(t *testing.T, keys string, hubs map[string]string, path lab.Path, test func(s *lab.Sites), hcl ...func(string) string) {
 	lab.Bubble(t, func(t *testing.T) {
-		s := lab.NewLinks(t, keys, hubs)
+		s := lab.NewLinks(t, keys, hubs, hcl...)
 		s.Path("2", "", path)
 		s.Launch()
 		s.PlaceEverywhere()
@@ -153,4 +154,21 @@ func TestLimitsFallAfterCongestion(t *testing.T) {
 			t.Errorf("a write into a cut failed after %v, and before the congestion after %v", after, before)
 		}
 	})
+}
+
+// TestStatusOfFarDatacenter checks that the short time limits of status and the web UI leave room for a new connection to a far site.
+func TestStatusOfFarDatacenter(t *testing.T) {
+	t.Parallel()
+	withPath(t, "1s1 1c1 2s1", nil, lab.Far(), func(s *lab.Sites) {
+		for range 5 {
+			time.Sleep(2 * time.Minute)
+			out, err := rpc.Call(s.T.Context(), s.Nodes["1c1"].Caller, rpc.FederationOverview, &rpc.FederationOverviewRequest{})
+			if err != nil || len(out.Notes) > 0 {
+				t.Fatalf("FederationOverview returned %+v and %v, want no note and no error", out, err)
+			}
+			if _, page := s.Nodes["1c1"].Send("", "GET /ui/dc1/search?q=web"); !strings.Contains(page, "/ui/dc2/services/web") {
+				t.Errorf("the search for web does not show the service of dc2:\n%s", page)
+			}
+		}
+	}, func(string) string { return "ui_config { enabled = true }" })
 }
