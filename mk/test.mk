@@ -19,6 +19,10 @@ test-registrations: ### check the rules for changed registrations on 5,000 rando
 conformance: build ### run the recorded cases against real agents (ARGS=-only=regexp for some files)
 	$(WITH_BINARY) $(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
 
+test-paths: build ### run two sites on a far and on a narrow path (root; half an hour; RUN, FULL=1, FORMER=binary compares a wide path)
+	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='$(or $(RUN),^TestWAN(Far|Narrow|Wide)$$)' PATHS=1 FORMER=$(abspath $(FORMER)) \
+		scripts/test-cluster.sh $(FULL)
+
 # Twice that long: three servers, then five. make test-cluster has a short form of it.
 torture: build ### work on keys, locks and the catalog under random faults for DURATION (default 10m), judged by porcupine (root; FAULT='paused leader' for one kind)
 	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='^TestTorture$$' TORTURE=$(or $(DURATION),10m) scripts/test-cluster.sh

@@ -3,6 +3,7 @@
 # namespaces. RUN picks tests, TORTURE is how long TestTorture harms a cluster, and SEED
 # is the seed. By default the short form has the seed 1, and the long forms a random one.
 # FORMER is the binary of the former release, for the tests that upgrade a cluster.
+# PATHS=1 allows the long tests of far, narrow and wide paths.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
@@ -18,6 +19,10 @@ if [ -n "${TORTURE:-}" ]; then
 	args+=(-torture "$TORTURE" -fault "${FAULT:-}")
 	limit=4h
 	seed=$RANDOM
+fi
+if [ -n "${PATHS:-}" ]; then
+	args+=(-paths)
+	limit=4h
 fi
 args+=(-seed "${SEED:-$seed}" -former "${FORMER:-}")
 if [ "$(id -u)" != 0 ]; then

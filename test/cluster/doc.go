@@ -10,7 +10,9 @@
 // The short form runs a few rounds and checks medians; -full runs all rounds and also checks
 // the worst cases. Each test ends by printing a line of measurements prefixed with "lab:".
 //
-// CI runs every test that calls neither harness.Quiet nor harness.NotInCI.
+// The tests of far and narrow paths also need -paths, which make test-paths sets.
+//
+// CI runs every other test that calls neither harness.Quiet nor harness.NotInCI.
 //
 // There is nothing to import here. These tests are no substitute for ones that can run with
 // a fake clock.

@@ -18,6 +18,7 @@ import (
 
 var (
 	withCluster = flag.Bool("cluster", false, "run the cluster tests (real processes in network namespaces; needs root)")
+	withPaths   = flag.Bool("paths", false, "also run the tests of far, narrow and wide paths")
 	full        = flag.Bool("full", false, "run all rounds, and judge the worst times too")
 	torture     = flag.Duration("torture", 0, "how long TestTorture injects faults into each cluster; 0 = the default for the form")
 	seed        = flag.Uint64("seed", 1, "seed of all random choices")

@@ -27,30 +27,7 @@ const wanPort = 9302
 // addresses and its own WAN port.
 func TestWANSecure(t *testing.T) {
 	w := newWAN(t, 20*time.Millisecond, site{servers: 3, clients: 1}, site{servers: 3})
-	dir := filepath.Join(w.rig.Dir(), "tls")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	tool := func(args ...string) string {
-		t.Helper()
-		cmd := exec.CommandContext(w.ctx, harness.Binary(w.t), args...)
-		cmd.Dir = dir
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("consul %v: %v\n%s", args, err, out)
-		}
-		return strings.TrimSpace(string(out))
-	}
-	tool("tls", "ca", "create")
-	keys := []string{tool("keygen"), tool("keygen")}
-	for i, dc := range w.dcs {
-		name := fmt.Sprintf("dc%d", i+1)
-		tool("tls", "cert", "create", "-server", "-dc", name)
-		tool("tls", "cert", "create", "-client", "-dc", name)
-		for _, a := range dc.agents() {
-			a.secure(dir, name, keys[0])
-		}
-	}
+	keys := w.secureAll()
 	for k, a := range w.dcs[1].servers {
 		a.separateWAN(t, fmt.Sprintf("10.3.0.%d", k+1), k == 0)
 	}
@@ -83,6 +60,36 @@ func TestWANSecure(t *testing.T) {
 			t.Errorf("%s: a live server was marked as failed %d times", a.name, n)
 		}
 	}
+}
+
+// secureAll gives all agents certificates and a gossip key. It returns that key and a spare one.
+func (w *wan) secureAll() []string {
+	t := w.t
+	dir := filepath.Join(w.rig.Dir(), "tls")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	tool := func(args ...string) string {
+		t.Helper()
+		cmd := exec.CommandContext(w.ctx, harness.Binary(w.t), args...)
+		cmd.Dir = dir
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("consul %v: %v\n%s", args, err, out)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	tool("tls", "ca", "create")
+	keys := []string{tool("keygen"), tool("keygen")}
+	for i, dc := range w.dcs {
+		name := fmt.Sprintf("dc%d", i+1)
+		tool("tls", "cert", "create", "-server", "-dc", name)
+		tool("tls", "cert", "create", "-client", "-dc", name)
+		for _, a := range dc.agents() {
+			a.secure(dir, name, keys[0])
+		}
+	}
+	return keys
 }
 
 // secure configures TLS with verified server names, and a gossip key.

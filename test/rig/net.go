@@ -33,6 +33,7 @@ type Link struct {
 	Loss   float64       // probability of packet loss, 0 to 1
 	Cut    bool          // drop all packets
 	MTU    int           // drop larger packets without an ICMP message; 0 for no limit
+	Line   *Line         // limits the bandwidth, unless it is nil
 }
 
 // Counters holds traffic statistics for one direction between two hosts.
@@ -40,7 +41,7 @@ type Counters struct {
 	Packets int // packets sent, including those dropped
 	Lost    int // dropped by Link.Loss
 	Cut     int
-	Full    int // dropped because too many packets were in flight
+	Full    int // dropped because too many packets were in flight, or in the queue of a Line
 	Bytes   int64
 }
 
@@ -341,7 +342,12 @@ func (n *Net) fate(w direction, size int, now time.Time) (at time.Time, order ui
 		x.count.Lost++
 		return now, 0, false
 	}
-	at = now.Add(l.Delay)
+	left, ok := l.Line.enter(size, now)
+	if !ok {
+		x.count.Full++
+		return now, 0, false
+	}
+	at = left.Add(l.Delay)
 	if l.Jitter > 0 {
 		at = at.Add(time.Duration(x.chance.Int64N(int64(l.Jitter) + 1)))
 	}

@@ -385,3 +385,22 @@ func TestJitterKeepsOrder(t *testing.T) {
 		last = at
 	}
 }
+
+// TestPathSharesItsLine checks that the hosts of a site share one queue for each direction.
+func TestPathSharesItsLine(t *testing.T) {
+	n := newNet(1)
+	a1, a2, b := &Host{name: "a1"}, &Host{name: "a2"}, &Host{name: "b"}
+	n.SetPath([]*Host{a1, a2}, []*Host{b}, Path{RoundTrip: 200 * time.Millisecond, Rate: 8000, Queue: time.Second})
+	now := time.Now()
+	for i, c := range []struct {
+		way  direction
+		want time.Duration // 0 if dropped
+	}{
+		{direction{a1, b}, 1100 * time.Millisecond}, {direction{a2, b}, 2100 * time.Millisecond},
+		{direction{a1, b}, 0}, {direction{b, a1}, 1100 * time.Millisecond},
+	} {
+		if at, _, passes := n.fate(c.way, 1000, now); passes != (c.want > 0) || at.Sub(now) != c.want {
+			t.Errorf("packet %d passes: %t, after %v; want %v", i, passes, at.Sub(now), c.want)
+		}
+	}
+}
