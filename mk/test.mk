@@ -19,8 +19,8 @@ test-registrations: ### check the rules for changed registrations on 5,000 rando
 conformance: build ### run the recorded cases against real agents (ARGS=-only=regexp for some files)
 	$(WITH_BINARY) $(GO) test -count=1 -v -run '^TestRecordedBehaviour$$' ./test/conformance $(if $(ARGS),-args $(ARGS))
 
-test-paths: build ### run two sites on a far and on a narrow path (root; half an hour; RUN, FULL=1, FORMER=binary compares a wide path)
-	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='$(or $(RUN),^TestWAN(Far|Narrow|Wide)$$)' PATHS=1 FORMER=$(abspath $(FORMER)) \
+test-paths: build ### run two sites on far and narrow paths, and measure idle branches (root; 40 minutes; RUN, FULL=1, FORMER=binary compares a wide path)
+	@$(WITH_BINARY) GO=$(GO) SEED=$(SEED) RUN='$(or $(RUN),^TestWAN(Far|Narrow|Wide|Cost)$$)' PATHS=1 FORMER=$(abspath $(FORMER)) \
 		scripts/test-cluster.sh $(FULL)
 
 # Twice that long: three servers, then five. make test-cluster has a short form of it.

@@ -24,6 +24,11 @@ const (
 	largeCatalog = 3_000   // instances
 	largeZone    = 20_000  // hosts
 	largeValue   = 500_000 // bytes
+
+	// These are the sizes of one transfer with its headers. They cap the count on the wide path, which repeated copies would raise.
+	catalogBytes = 2_500_000 // for each server
+	zoneBytes    = 1_100_000
+	valueBytes   = largeValue * 105 / 100
 )
 
 // TestWANNarrow checks G18 on a line of 512 kbit/s. A run on a wide path first counts the bytes that each transfer needs. Each server
@@ -35,7 +40,7 @@ func TestWANNarrow(t *testing.T) {
 			wide := transfersOn(t, "wide", l, harness.Binary(t), rig.Path{RoundTrip: narrowRoundTrip})
 			narrow := transfersOn(t, "narrow", l, harness.Binary(t), rig.Path{RoundTrip: narrowRoundTrip, Rate: narrowRate, Queue: 2 * time.Second})
 			for i := range min(len(wide), len(narrow)) {
-				narrow[i].judge(t, l, wide[i].bytes)
+				narrow[i].judge(t, l, min(wide[i].bytes, wide[i].size))
 			}
 		})
 	}
@@ -98,6 +103,7 @@ type transfer struct {
 	err   error
 	took  time.Duration
 	bytes int64 // in the busier direction, with headers
+	size  int64 // the most that one transfer needs
 	lost  int
 	loadResult
 }
@@ -124,23 +130,24 @@ func (x transfer) judge(t *testing.T, l layout, bytes int64) {
 func transfersOn(t *testing.T, title string, l layout, binary string, path rig.Path) (all []transfer) {
 	t.Run(title, func(t *testing.T) {
 		e := newEnds(t, title, l, binary, path)
-		note := func(x transfer) {
+		note := func(size int64, x transfer) {
+			x.size = size
 			all = append(all, x)
 			figures(t, e.title+": "+x.what, nil, "took=%v bytes=%d %v lost=%d", x.took, x.bytes, x.loadResult, x.lost)
 			if x.err != nil {
 				t.Errorf("%s: %v", x.what, x.err)
 			}
 		}
-		note(e.sendCatalog())
+		note(catalogBytes*int64(len(e.dcs[1].servers)), e.sendCatalog())
 		e.startClient()
 		for _, a := range []*agent{e.dcs[0].servers[0], e.client(0)} {
 			value := make([]byte, largeValue)
 			rand.Read(value)
-			note(e.measure("value written at "+a.name, func() error { return a.put(e.ctx, "/v1/kv/large?dc=dc2", value) }))
+			note(valueBytes, e.measure("value written at "+a.name, func() error { return a.put(e.ctx, "/v1/kv/large?dc=dc2", value) }))
 			harness.Must(t, e.client(1).put(e.ctx, "/v1/kv/large", value)) // the read is measured even if the write has failed
-			note(e.measure("value read at "+a.name, func() error { return a.readsValue(value) }))
+			note(valueBytes, e.measure("value read at "+a.name, func() error { return a.readsValue(value) }))
 		}
-		note(e.sendZone())
+		note(zoneBytes, e.sendZone())
 	})
 	return all
 }

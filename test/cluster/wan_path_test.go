@@ -174,11 +174,16 @@ func (e *ends) launch(a *agent) {
 		case e.layout == asBranch && a.lab == e.dcs[1]:
 			at, role = first, "-datacenter=dc2"
 		}
-		file := a.dir + ".invitation"
-		at.command("sh", "-c", `"$0" invite "$1" > "$2"`, e.binary, role, file)
-		e.setUp(a, "enroll", "-file="+file)
+		e.enrol(a, at, role)
 	}
 	a.start()
+}
+
+// enrol invites a machine at a server, with a flag for its role, and enrols it.
+func (e *ends) enrol(a, at *agent, role string) {
+	file := a.dir + ".invitation"
+	at.command("sh", "-c", `"$0" invite "$1" > "$2"`, e.binary, role, file)
+	e.setUp(a, "enroll", "-file="+file)
 }
 
 // insist repeats a step until it succeeds, and returns how long that took. It ends the test after transferWait.
