@@ -48,7 +48,7 @@ type limitsFile struct {
 	HTTPMaxBodySize       *int              `hcl:"http_max_request_body_size" reload:"yes" doc:"maximum size of a request's body in bytes, except for KV values, transactions and snapshots; unset or 0 means 1 MiB"`
 	HTTPSHandshakeTimeout *time.Duration    `hcl:"https_handshake_timeout" doc:"timeout for the TLS handshake on HTTPS connections"`
 	RPCHandshakeTimeout   *time.Duration    `hcl:"rpc_handshake_timeout" doc:"timeout for the handshake on incoming RPC connections"`
-	RPCClientTimeout      *time.Duration    `hcl:"rpc_client_timeout" reload:"yes" doc:"how long a client agent waits for the response to a non-blocking RPC; the time above performance.rpc_hold_timeout (7s) counts only for a read that waits for its turn at a busy agent"`
+	RPCClientTimeout      *time.Duration    `hcl:"rpc_client_timeout" reload:"yes" doc:"how long a client agent waits for the response to a non-blocking RPC; the time above performance.rpc_hold_timeout (7s) counts only for a large or far request, and for a read that waits for its turn"`
 	RPCMaxConnsPerClient  *int              `hcl:"rpc_max_conns_per_client" reload:"yes" doc:"maximum concurrent RPC connections per client address; 0 means no limit"`
 	RPCRate               *float64          `hcl:"rpc_rate" reload:"yes" doc:"maximum requests per second from this agent to the servers; -1 means no limit"`
 	RPCMaxBurst           *int              `hcl:"rpc_max_burst" reload:"yes" doc:"burst size for rpc_rate"`
