@@ -50,6 +50,7 @@ type Conn struct {
 	owed    int // echoes to send
 	echoing bool
 	ended   bool
+	foreign bool // see Foreign
 }
 
 // NewConn wraps c, whose Write must be atomic.
@@ -127,7 +128,16 @@ func (c *Conn) noteEcho() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	notify.Signal(c.echoed)
-	return c.window.Echoed()
+	c.foreign = !c.window.Echoed()
+	return !c.foreign
+}
+
+// Foreign reports whether the peer has sent something else than frames. That is how a server without pacing shows, because the
+// first bytes of HTTP/2 read as an echo.
+func (c *Conn) Foreign() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.foreign
 }
 
 // oweEcho has another goroutine send an echo. If the reader did that, both readers could block on full socket buffers.

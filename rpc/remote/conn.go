@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/cpu"
@@ -12,6 +13,7 @@ import (
 	"consul.internal/internal/version"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
+	"consul.internal/rpc/pace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
@@ -27,6 +29,8 @@ type Conn struct {
 	stop    context.CancelFunc
 	life    context.Context // context for pings; canceled when the Conn is closed
 	wg      sync.WaitGroup  // tracks running liveness checks and the closing of replaced channels
+
+	paced atomic.Pointer[pace.Conn] // the last connection, if it was paced
 
 	mu      sync.Mutex
 	channel *grpc.ClientConn

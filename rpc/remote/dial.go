@@ -30,7 +30,7 @@ func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
 	c.current, c.missed = l, 0
 	c.mu.Unlock()
 	if remote && c.extends() {
-		return offerPacing(l) // l is below it, so that the echoes for a large request show that the server is alive
+		return c.offerPacing(l) // l is below it, so that the echoes for a large request show that the server is alive
 	}
 	return l, nil
 }

@@ -1,6 +1,8 @@
 package remote_test
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 	"consul.internal/test/memnet"
+	"google.golang.org/grpc"
 )
 
 // withRemotePair runs test with a Conn to a server of another datacenter, behind a path with that round trip and 512 kbit/s.
@@ -86,4 +89,27 @@ func TestLargeCallEndsWithItsServer(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestServerWithoutPacing checks that calls reach a server which is older than gossip says.
+func TestServerWithoutPacing(t *testing.T) {
+	withRemotePair(t, 20*time.Millisecond, true, func(t *testing.T, p *pair) {
+		if err := p.server.Close(); err != nil {
+			t.Fatal(err)
+		}
+		l, err := p.net.Host("10.0.0.1").Listen(t.Context(), serverAddr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		old := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return errors.New("reached") }))
+		defer old.Stop()
+		go func() { _ = old.Serve(l) }() // ends with Stop
+		for range 2 {
+			_, err = callWithin(t, p, echo, &thing{})
+			<-time.After(time.Second)
+		}
+		if err == nil || !strings.Contains(err.Error(), "reached") {
+			t.Errorf("the second call returned %v, want the handler's error", err)
+		}
+	})
 }
