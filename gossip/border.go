@@ -17,6 +17,7 @@ type Border struct {
 	deps   BorderDeps
 	local  Member
 	latest atomic.Pointer[lamportTimes]
+	spread spreadLog
 
 	filtersMu sync.Mutex
 	filters   map[string]*branchFilter // by datacenter

@@ -53,12 +53,17 @@ func (f *branchFilter) exportPacket(packet []byte) []byte {
 		case wireAck, wireNack, wireSuspect, wireAlive, wireDead:
 			out = append(out, msg)
 		case wireUser:
-			if msg[1] == msgLeave || msg[1] == msgJoin || msg[1] == msgUserEvent {
+			if isOpenBroadcast(msg) {
 				out = append(out, msg)
 			}
 		}
 	}
 	return joinPacket(out)
+}
+
+// isOpenBroadcast reports whether msg is a broadcast of serf that a branch may read.
+func isOpenBroadcast(msg []byte) bool {
+	return msg[0] == wireUser && (msg[1] == msgLeave || msg[1] == msgJoin || msg[1] == msgUserEvent)
 }
 
 // exportsStream reports whether a stream message may be sent to a branch.

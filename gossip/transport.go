@@ -56,6 +56,8 @@ type transport struct {
 	verifier *verifier
 	beacon   func(payload []byte) // may be nil
 
+	exchangePeer func(netip.AddrPort) netip.AddrPort // Deps.ExchangePeer; may be nil
+
 	packetCh chan *memberlist.Packet
 	streamCh chan net.Conn
 	started  chan struct{}
@@ -241,6 +243,9 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 		exchange = true
 		if !t.pace.exchangeDue() {
 			return nil, errPostponed
+		}
+		if at, err := netip.ParseAddrPort(to.Addr); err == nil && t.exchangePeer != nil {
+			to.Addr = t.exchangePeer(at).String()
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, min(timeout, t.dialTimeout))

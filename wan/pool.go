@@ -67,7 +67,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 		Logger: deps.Logger, Check: p.check, Admit: p.admit, Displaces: p.displaces, Network: deps.Network, MayBeCopy: deps.MayBeCopy,
 	}
 	if deps.Paths != nil {
-		pool.Wrap, pool.Unanswered = deps.Paths.Wrap, deps.Paths.Unanswered
+		pool.Wrap, pool.Unanswered, pool.ExchangePeer = deps.Paths.Wrap, deps.Paths.Unanswered, deps.Paths.ExchangePeer
 	}
 	var err error
 	p.AgentPool, err = gossip.NewAgentPool(cfg.gossip(), pool,

@@ -1,6 +1,7 @@
 package paths
 
 import (
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -26,6 +27,35 @@ func (p *Paths) sendToMember(to netip.AddrPort, data []byte) {
 	}
 	ways, plain := p.onward(to, 0, true)
 	_ = p.send(pk, ways, plain) // packets may be lost
+}
+
+// spread calls gossip.Border.Spread if the pool of a hub sends pk over a link to a branch.
+func (p *Paths) spread(pk packet, ways []hop) {
+	if b := p.border.Load(); b != nil && len(ways) > 0 && p.crosses(ways[0].link) && !p.inBranch() {
+		b.Spread(pk.data)
+	}
+}
+
+// ExchangePeer returns the member with which to exchange the pool's state, in place of the member that gossip has drawn.
+// An exchange with another branch would teach nothing but that branch's own servers, so a server of its hub takes its place.
+func (p *Paths) ExchangePeer(drawn netip.AddrPort) netip.AddrPort {
+	t := p.table.Load()
+	m := t.byGossip[drawn]
+	if m == nil || m.datacenter == p.cfg.Datacenter || !p.deps.Links.IsBranch(m.datacenter) || p.linkTo(m) != nil {
+		return drawn
+	}
+	var hubs []netip.AddrPort
+	for _, dc := range m.via {
+		for _, hub := range t.byDatacenter[dc] {
+			if hub.gossip != p.cfg.Self {
+				hubs = append(hubs, hub.gossip)
+			}
+		}
+	}
+	if len(hubs) == 0 {
+		return drawn
+	}
+	return hubs[rand.IntN(len(hubs))]
 }
 
 // inBranch reports whether this server belongs to a branch.

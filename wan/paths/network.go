@@ -148,6 +148,7 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 		return len(b), nil
 	}
 	ways, plain := c.p.hops(pk.peer)
+	c.p.spread(pk, ways)
 	return len(b), c.p.send(pk, ways, plain)
 }
 
