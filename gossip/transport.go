@@ -57,6 +57,7 @@ type transport struct {
 	beacon   func(payload []byte) // may be nil
 
 	exchangePeer func(netip.AddrPort) netip.AddrPort // Deps.ExchangePeer; may be nil
+	distances    *distances                          // nil unless Config.FollowPaths is set
 
 	packetCh chan *memberlist.Packet
 	streamCh chan net.Conn
@@ -77,6 +78,9 @@ func newTransport(ctx context.Context, network Network, cfg Config) (*transport,
 		network: network, dialTimeout: cfg.Timers.DialTimeout,
 		packetCh: make(chan *memberlist.Packet), streamCh: make(chan net.Conn),
 		started: make(chan struct{}), conns: map[net.Conn]struct{}{},
+	}
+	if cfg.FollowPaths {
+		t.distances = new(distances)
 	}
 	if err := t.bind(ctx, cfg.Bind); err != nil {
 		return nil, err
@@ -231,10 +235,12 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	if !t.waitStarted() {
 		return nil, errEnded
 	}
-	exchange := false
+	var exchange, probe bool
+	var slack time.Duration
 	switch {
 	case to.Name == "" || t.probeUnanswered == nil: // the dial is for a join
 	case timeout != t.streamTimeout:
+		probe, slack = true, t.distances.to(to.Addr).Slack()
 		t.probeUnanswered(to.Name)
 		if at, err := netip.ParseAddrPort(to.Addr); err == nil && t.unanswered != nil {
 			t.unanswered(at)
@@ -248,11 +254,17 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 			to.Addr = t.exchangePeer(at).String()
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, min(timeout, t.dialTimeout))
+	ctx, cancel := context.WithTimeout(t.ctx, min(timeout, t.dialTimeout)+slack)
 	defer cancel()
+	began := time.Now()
 	c, err := t.network.Dial(ctx, to.Addr)
 	if err != nil {
 		return nil, err
+	}
+	distance := t.distances.to(to.Addr)
+	distance.Observe(time.Since(began))
+	if probe {
+		c = probeStream{c, distance.Slack()}
 	}
 	if exchange {
 		t.pace.exchangeStarted()
