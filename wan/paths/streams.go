@@ -20,8 +20,8 @@ import (
 const (
 	// openTimeout bounds the setup of an accepted connection, including finding the next hop.
 	openTimeout = 5 * time.Second
-	// hopTimeout is how long to try one of several possible next hops before moving on to the next.
-	hopTimeout = 2 * time.Second
+	// hopDelay is how long to try one of several possible next hops before also trying the next.
+	hopDelay = 2 * time.Second
 	// routePause is how long Route fails fast after forwarding has failed. A membership change ends the pause early. The router
 	// retries several times a second, and each attempt may cost a TLS handshake with every server of a hub.
 	routePause = 2 * time.Second
@@ -61,19 +61,40 @@ func (p *Paths) Route(ctx context.Context, datacenter, addr string) (net.Conn, e
 	return c, err
 }
 
-// open tries each next hop in ways until it reaches the server h.To.
+// open tries each next hop in ways until it reaches the server h.To. An attempt continues beside the later ones, because the path may
+// be far, and so need longer than hopDelay.
 func (p *Paths) open(ctx context.Context, ways []hop, h header) (net.Conn, error) {
-	err := errNoPath
-	for i, way := range ways {
-		try, cancel := ctx, func() {}
-		if i < len(ways)-1 {
-			try, cancel = context.WithTimeout(ctx, hopTimeout)
-		}
-		var c net.Conn
-		c, err = p.begin(try, way, h)
+	type attempt struct {
+		c   net.Conn
+		err error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	ended, running := make(chan attempt), 0
+	defer func() {
 		cancel()
-		if err == nil || ctx.Err() != nil {
-			return c, err
+		for range running {
+			if late := <-ended; late.err == nil {
+				_ = late.c.Close() // nothing was sent that could be lost
+			}
+		}
+	}()
+	err := errNoPath
+	for len(ways) > 0 || running > 0 {
+		var next <-chan time.Time
+		if len(ways) > 0 {
+			go func(way hop) {
+				c, err := p.begin(ctx, way, h)
+				ended <- attempt{c, err}
+			}(ways[0])
+			ways, running, next = ways[1:], running+1, time.After(hopDelay)
+		}
+		select {
+		case <-next:
+		case a := <-ended:
+			running, err = running-1, a.err
+			if err == nil || ctx.Err() != nil {
+				return a.c, err
+			}
 		}
 	}
 	return nil, err
