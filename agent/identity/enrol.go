@@ -14,8 +14,13 @@ import (
 	"consul.internal/rpc/enroll"
 )
 
-// dialTimeout bounds the connection to one server.
-const dialTimeout = 3 * time.Second
+const (
+	// dialTimeout bounds the connection to one server, for an agent that keeps trying.
+	dialTimeout = 3 * time.Second
+	// firstDialTimeout applies to a new machine instead, which knows nothing of the path yet. It allows for two lost packets on a far
+	// path, and for a full queue in both directions.
+	firstDialTimeout = 5 * time.Second
+)
 
 // Dial connects to a server port.
 type Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -23,11 +28,17 @@ type Dial func(ctx context.Context, addr string) (net.Conn, error)
 // exchange makes an exchange with the server at addr; see enroll.Exchange.
 func (dial Dial) exchange(ctx context.Context, addr string, id *trust.Identity,
 	offer func([]*x509.Certificate) (*enroll.Offer, error)) (*enroll.Answer, error) {
+	return dial.exchangeWithin(ctx, dialTimeout, addr, id, offer)
+}
+
+// exchangeWithin is like exchange, with another limit for the dial.
+func (dial Dial) exchangeWithin(ctx context.Context, limit time.Duration, addr string, id *trust.Identity,
+	offer func([]*x509.Certificate) (*enroll.Offer, error)) (*enroll.Answer, error) {
 	own, err := id.Certificate()
 	if err != nil {
 		return nil, err
 	}
-	soon, cancel := context.WithTimeout(ctx, dialTimeout)
+	soon, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	c, err := dial(soon, addr)
 	if err != nil {
@@ -75,7 +86,7 @@ func Enrol(ctx context.Context, dial Dial, a Application) (*EnrolResult, error) 
 	id := &trust.Identity{Key: a.Key}
 	var failure error
 	for _, addr := range a.Code.Servers {
-		out, err := dial.exchange(ctx, addr, id, func(chain []*x509.Certificate) (*enroll.Offer, error) {
+		out, err := dial.exchangeWithin(ctx, firstDialTimeout, addr, id, func(chain []*x509.Certificate) (*enroll.Offer, error) {
 			if m := trust.Certified(chain, a.Code.Root); m == nil || !m.Server || m.Site.Datacenter != a.Code.Datacenter {
 				return nil, errOtherServer
 			}
