@@ -39,7 +39,7 @@ func (d *Daemon) newGate() *border.Gate {
 	return &border.Gate{
 		Site: d.keeper.State().Self.Site, Ledger: func() *trust.Ledger { return d.keeper.State().Ledger },
 		Tokens: d.srv, DNSToken: d.tokens.DNS, ReplicationToken: d.srv.Config.ACL.ReplicationToken,
-		Linked: linkedDatacenter, RequireServer: d.mux.RequireServer,
+		Linked: linkedDatacenter, RequireServer: d.mux.RequireServer, WaitIndex: d.store.WaitIndex,
 	}
 }
 

@@ -35,6 +35,8 @@ type Gate struct {
 	Linked func(net.Conn) string
 	// RequireServer returns an error unless a connection comes from a server of this datacenter.
 	RequireServer func(net.Conn) error
+	// WaitIndex waits until this server has applied a raft index.
+	WaitIndex func(context.Context, uint64) error
 
 	branches atomic.Pointer[branches]
 }

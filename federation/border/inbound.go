@@ -15,6 +15,9 @@ import (
 	"consul.internal/view"
 )
 
+// confirmTimeout bounds the wait for the own leader before an alias is denied. It leaves the branch the time to ask another server.
+const confirmTimeout = 400 * time.Millisecond
+
 // FromBranch reports whether a connection comes over the link of a branch.
 func (g *Gate) FromBranch(c net.Conn) bool { return g != nil && g.IsBranch(g.Linked(c)) }
 
@@ -65,8 +68,11 @@ func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *
 		here.DataID = in.DataID
 	}
 	if acl.IsAlias(in.Token) {
-		id, _ := g.branch(branch)
-		here.Token = acl.Unalias(in.Token, id, g.Tokens.SecretOf)
+		secret, err := g.unalias(ctx, next, branch, in.Token)
+		if err != nil {
+			return err
+		}
+		here.Token = secret
 	}
 	// Setting FromRemote would skip the check for blocked tokens, so check Global instead.
 	said, err := rpc.Call(ctx, next, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: here, Verbatim: true})
@@ -80,6 +86,25 @@ func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *
 	}
 	*out = *said
 	return nil
+}
+
+// unalias returns the secret behind a branch's alias, or acl.InvalidAlias.
+//
+// Another server of the hub may have made the alias from a secret that this one has not applied, and a server that was just cut off
+// does not know that it lags. A denial makes the hub drop the branch's names (G2). So an alias is invalid only in a state that a
+// leader has confirmed. The leader confirms concurrent reads in one round.
+func (g *Gate) unalias(ctx context.Context, next rpc.Caller, branch, alias string) (string, error) {
+	id, _ := g.branch(branch)
+	if secret := acl.Unalias(alias, id, g.Tokens.SecretOf); secret != acl.InvalidAlias || alias == acl.InvalidAlias {
+		return secret, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	leader, err := rpc.Call(ctx, next, rpc.StatusPrimary, &rpc.PrimaryRequest{ReadOptions: rpc.ReadOptions{Consistency: rpc.Consistent}})
+	if err != nil || g.WaitIndex(ctx, leader.DataIndex) != nil {
+		return "", fault.Newf(fault.NoLeader, "No cluster leader")
+	}
+	return acl.Unalias(alias, id, g.Tokens.SecretOf), nil
 }
 
 // Handler is like Caller, and also refuses the gRPC streams of branches.

@@ -65,7 +65,7 @@ func errOldPrimary(primary string) error {
 		primary, version.UpgradeAdvice)
 }
 
-// primaryStatus names the primary datacenter. A consistent request also gets the ID of the local data.
+// primaryStatus names the primary datacenter. A consistent request also gets the ID and the index of the local data.
 func (s *Replicator) primaryStatus(ctx context.Context, in *rpc.PrimaryRequest) (*rpc.PrimaryReply, error) {
 	out := &rpc.PrimaryReply{Datacenter: s.Primary(), Configured: s.ConfiguredPrimary(), Replication: s.replicationSummary()}
 	if err := s.CheckDatacenter(in.Target); err != nil || in.Consistency != rpc.Consistent {
@@ -74,7 +74,7 @@ func (s *Replicator) primaryStatus(ctx context.Context, in *rpc.PrimaryRequest) 
 	if err := s.VerifyLeader(ctx); err != nil {
 		return nil, err
 	}
-	out.DataID, out.DataCluster = s.dataID(), s.Store.State().Cluster().ID
+	out.DataID, out.DataCluster, out.DataIndex = s.dataID(), s.Store.State().Cluster().ID, s.Store.Index()
 	if out.DataID == "" {
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	}
