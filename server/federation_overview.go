@@ -33,7 +33,9 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 	defer cancel()
 	var wg sync.WaitGroup
 	unanswered := make([]error, len(out.Datacenters))
+	secrets := make([][]condition.ReportedProblem, len(out.Datacenters))
 	for i := range out.Datacenters {
+		wg.Go(func() { secrets[i] = s.secretProblems(ctx, out.Datacenters[i].Datacenter) })
 		if dc := &out.Datacenters[i]; dc.Path != condition.PathNone && dc.State.Current() {
 			wg.Go(func() { unanswered[i] = s.askDatacenter(ctx, dc) })
 		}
@@ -57,7 +59,7 @@ func (s *Server) federationOverview(ctx context.Context, in *rpc.FederationOverv
 		if err := unanswered[i]; err != nil {
 			out.Notes = append(out.Notes, fmt.Sprintf("the leader of %s did not report on its replication: %v", dc.Datacenter, err))
 		}
-		out.Problems = append(out.Problems, replicationProblems(dc)...)
+		out.Problems = slices.Concat(out.Problems, replicationProblems(dc), secrets[i])
 	}
 	sortLinks(out.Links)
 	out.Problems = mergeProblems(out.Problems)

@@ -6,7 +6,7 @@ func federationGroup() Group {
 		RemotePortNotForwarded, NoReturnPath, LinkFails, LargePacketsDropped, RemoteNamesRefused, RemoteDataOlder,
 		DuplicateDatacenter, ReplicationFails, ReplicationStopped, PrimaryLostData, PromotionNotFollowed, ChangesSaved,
 		ChangesUnsaved, FederationOther, FollowedCertificate, FollowedBlockDiffers, FollowedProblem, FollowedUnreachable,
-		FollowedTokenNarrow, FollowedUnencrypted, FollowedTokenExpires, ForgottenDatacenterRuns, DatacenterAbsent,
+		FollowedTokenNarrow, FollowedUnencrypted, FollowedTokenExpires, ForgottenDatacenterRuns, DatacenterAbsent, SecretsDiffer,
 	}}
 }
 
@@ -14,9 +14,10 @@ var (
 	DatacenterLost = Problem{
 		Code: "datacenter-lost", Topic: "wan", Severity: Down,
 		Meaning: "No current names come from a datacenter, so failover passes over it.",
-		Follows: []Code{"changes-unconfirmed", "root-withheld", "hub-lost", "datacenter-absent"},
-		Remedy: do(`run "%s" on its servers, and start those that are stopped; if they are healthy, "%s" on a server here checks the path`,
-			cmd{"consul", "status"}, cmd{"consul", "doctor"}),
+		Follows: []Code{"changes-unconfirmed", "root-withheld", "hub-lost", "datacenter-absent", "secrets-differ"},
+		Remedy: do(`run "%s" on its servers, and start those that are stopped; if they are healthy, "%s" on a server here checks the path; `+
+			"if they have new addresses, run on a server here: %s",
+			cmd{"consul", "status"}, cmd{"consul", "doctor"}, cmd{"sudo", "consul", "join", "-wan", "ADDRESS"}),
 		OnlyIf: "it is gone for good",
 		Final:  do(`see "A datacenter that will not return" in docs/guides/recovery.md`),
 	}
@@ -101,8 +102,16 @@ var (
 	RemoteNamesRefused = Problem{
 		Code: "remote-names-refused", Topic: "wan", Severity: Degraded,
 		Meaning: "A DNS token may not read the names of another datacenter.",
+		Follows: []Code{"secrets-differ"},
 		Remedy: do(`run "%s" on each server that "%s" reports, or otherwise on this agent`,
 			cmd{"consul", "acl", "agent-token"}, cmd{"consul", "federation", "status"}),
+	}
+	SecretsDiffer = Problem{
+		Code: "secrets-differ", Topic: "wan", Severity: Degraded,
+		Meaning: "The primary was lost before new secrets reached all secondary datacenters, so these refuse each other's DNS tokens.",
+		Remedy:  do("start the servers of {PRIMARY}, or repair the path to them"),
+		OnlyIf:  "it is gone for good",
+		Final:   do("run in the datacenter with the newest copies: %s", cmd{"consul", "federation", "promote"}),
 	}
 	RemoteDataOlder = Problem{
 		Code: "remote-data-older", Topic: "wan", Severity: Degraded,

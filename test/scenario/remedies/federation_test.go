@@ -31,6 +31,23 @@ func datacenterIsLost(t *testing.T, r *record) {
 	})
 }
 
+func onlyServersMoveTogether(t *testing.T, r *record) {
+	withFleet(t, r, "", func(f *lab.Fleet, o *operator) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.WantWeb("fra1", "ams1", "ams")
+		f.Settle()
+		o.Down("fra1")
+		o.Down("ams1")
+		for _, key := range []string{"fra1", "ams1"} {
+			o.Move(o.Nodes[key], "")
+			o.Up(key)
+		}
+		o.run("fra1", o.withAddress(o.sees("fra1", "datacenter-lost", "ams").first().command("sudo consul join -wan"), "ams1"))
+		o.seesEnd("fra1", "datacenter-lost")
+		o.seesEnd("ams1", "datacenter-lost")
+	})
+}
+
 // enrolBranch adds the branch shop, and returns its operator, who has only the token that root has there.
 func enrolBranch(f *lab.Fleet, r *record) *operator {
 	f.Enrol("shop1", trust.NewBranch, "shop")

@@ -48,6 +48,7 @@ var scenarios = []struct {
 	{"clock was ahead", clockWasAhead, "root-not-yet-valid", ""},
 
 	{"datacenter is lost", datacenterIsLost, "", "datacenter-lost"},
+	{"only servers move together", onlyServersMoveTogether, "datacenter-lost", ""},
 	{"hub moves", hubMoves, "hub-lost", ""},
 	{"hub is revoked", hubIsRevoked, "hub-lost", ""},
 	{"running hub is revoked", runningHubIsRevoked, "", "datacenter-lost"},
@@ -76,6 +77,7 @@ var notRun = map[string]string{
 	"the command needs the user consul":      "data-missing",
 	"followed in test/scenario/histories":    "kept-history-missing recovery-superseded",
 	"followed in test/scenario/federation":   "datacenter-absent",
+	"followed in test/scenario/enrolment":    "secrets-differ",
 	"not yet provoked": `servers-without-data data-of-other-user data-unreadable root-expires server-may-follow-thief tls-off
 		tls-file-invalid certificate-invalid authority-expires certificate-expires remote-server-stopped remote-names-refused
 		followed-block-differs followed-token-expires`,
