@@ -23,6 +23,9 @@ const (
 	lookEvery = 2 * time.Second
 	// The pause between two exchanges doubles from firstPause to longestPause while the exchanges bring no updates.
 	firstPause, longestPause = 250 * time.Millisecond, 10 * time.Second
+	// longestClientPause replaces longestPause on a client agent. A new root may arrive during a pause, and the former secrets of
+	// the agent's tokens then work for only eight more seconds.
+	longestClientPause = 4 * time.Second
 	// refusedPause is the pause after a refusal, which is unlikely to end without an operator's action.
 	refusedPause = 30 * time.Second
 	// silentPause is the longest pause between two attempts to contact a server that is silent in gossip.
@@ -111,6 +114,10 @@ func (k *Keeper) admit(ctx context.Context, datacenter string, in rpc.AdmitReque
 // keepUpWith performs an exchange with a datacenter, waits until another is needed, and repeats until ctx is done.
 func (k *Keeper) keepUpWith(ctx context.Context, datacenter string) {
 	defer k.noteExchange(datacenter, nil)
+	longest := longestPause
+	if !k.State().Self.Server {
+		longest = longestClientPause
+	}
 	for futile := 0; ctx.Err() == nil; {
 		before := k.State()
 		answered, version, err := k.exchange(ctx, datacenter)
@@ -128,7 +135,7 @@ func (k *Keeper) keepUpWith(ctx context.Context, datacenter string) {
 		if k.State().Version != before.Version || time.Since(began) > longestPause {
 			futile = 0
 		}
-		k.pause(ctx, datacenter, sleep.Backoff(futile, firstPause, longestPause))
+		k.pause(ctx, datacenter, sleep.Backoff(futile, firstPause, longest))
 	}
 }
 

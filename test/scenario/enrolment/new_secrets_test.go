@@ -1,0 +1,107 @@
+package enrolment_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/httpapi/situation"
+	"consul.internal/internal/fault"
+	"consul.internal/model/condition"
+	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/test/harness"
+	"consul.internal/test/lab"
+)
+
+// TestCutOffHubServerDeniesNoAlias lets a branch ask about a new token at a server that does not know yet that it is cut off.
+func TestCutOffHubServerDeniesNoAlias(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		enrolWatcher(f)
+		f.Enrol("shop1", trust.NewBranch, "shop")
+		f.WantWeb("fra1", "shop1", "shop")
+		f.Insist("fra1", "POST /v1/operator/raft/transfer-leader", "")
+		conn, err := linkAs(f, f.Nodes["shop1"].TLS.InternalRPC, "shop")
+		harness.Must(f.T, err)
+		const accessor, secret = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"
+		alias := acl.Alias(accessor, secret, f.Identity("shop1").Self.Site.ID)
+		gives := func(want error) lab.Look {
+			return func() error {
+				_, err := rpc.Call(f.T.Context(), conn, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: alias}})
+				return lab.Unless(errors.Is(err, want), "resolving the alias at fra1: got %v, want %v", err, want)
+			}
+		}
+		f.Retry("a follower denies an unknown alias", gives(fault.NotFound))
+
+		cutFrom(f, "fra1", "fra2", "fra3")
+		f.Insist("fra2", "PUT /v1/acl/token", `{"AccessorID": "`+accessor+`", "SecretID": "`+secret+`"}`)
+		f.Consistently(3*time.Second, "while fra1 is cut off", gives(fault.NoLeader))
+		f.Net.Heal(f.Nodes["fra1"].IP, f.Nodes["fra2"].IP)
+		f.Net.Heal(f.Nodes["fra1"].IP, f.Nodes["fra3"].IP)
+		f.Retry("after the cut", gives(nil))
+	})
+}
+
+// TestClientGetsNewSecretsAfterOutage replaces the root when the pauses of a client agent have grown, because its server was down.
+// The agent must have its new secrets well before the former ones end.
+func TestClientGetsNewSecretsAfterOutage(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("c", trust.Client, "fra")
+		for _, after := range []time.Duration{0, 5 * time.Second, 10 * time.Second} {
+			f.Down("fra1")
+			time.Sleep(30 * time.Second)
+			f.Up("fra1")
+			time.Sleep(after)
+			former := f.Identity("c").Secrets().DNS
+			f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+			f.Eventually(5*time.Second, "new secrets", func() error {
+				return lab.Unless(f.Identity("c").Secrets().DNS != former, "the agent has its former secret; its server had run for %v", after)
+			})
+		}
+	})
+}
+
+// TestPrimaryDiesAmidNewSecrets checks the stated limit: ams has the new secrets and ber has not, until the primary runs again.
+func TestPrimaryDiesAmidNewSecrets(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Enrol("ber1", trust.NewDatacenter, "ber")
+		f.WantWeb("ams1", "ber1", "ber")
+		f.WantWeb("ber1", "ams1", "ams")
+		blames := func(at string, want bool) lab.Look {
+			return func() error {
+				reply, err := f.Request(at, f.Root, "GET "+situation.Path, "")
+				got := strings.Contains(reply, string(condition.SecretsDiffer.Code))
+				return errors.Join(err, lab.Unless(got == want, "the status of %s is %s; want secrets-differ: %t", at, reply, want))
+			}
+		}
+		f.Settle()
+		f.Down("fra1")
+		f.Consistently(15*time.Second, "the primary is down", blames("ams1", false))
+		cutFrom(f, "ams1", "ber1")
+		f.Consistently(15*time.Second, "ber is cut off too", blames("ams1", false))
+		f.Net.Heal(f.Nodes["ams1"].IP, f.Nodes["ber1"].IP)
+		f.Up("fra1")
+		f.WantWeb("ams1", "ber1", "ber")
+		f.WantNode("ams1", "fra1", "fra")
+
+		cutFrom(f, "ber1", "fra1", "ams1")
+		former := f.Nodes["ams1"].Tokens.DNS()
+		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+		f.Retry("ams has the new secrets", func() error { return lab.Unless(f.Nodes["ams1"].Tokens.DNS() != former, "it has the former ones") })
+		f.Down("fra1")
+		f.Net.Heal(f.Nodes["ber1"].IP, f.Nodes["ams1"].IP)
+		f.Net.Heal(f.Nodes["ber1"].IP, f.Nodes["fra1"].IP)
+		for _, at := range []string{"ams1", "ber1"} {
+			f.Eventually(20*time.Second, "the status gives the cause", blames(at, true))
+		}
+		f.Consistently(time.Minute, "the status keeps the cause", blames("ams1", true))
+
+		f.Up("fra1")
+		f.Eventually(30*time.Second, "ams has the names of ber", resolves(f, "ams1", "web.service.ber.consul.", "ber1"))
+		f.Eventually(30*time.Second, "ber has the names of ams", resolves(f, "ber1", "web.service.ams.consul.", "ams1"))
+		f.Consistently(5*time.Second, "the finding has gone", blames("ams1", false))
+	})
+}
