@@ -48,6 +48,9 @@ func (w *world) startAskers(ctx context.Context, wg *sync.WaitGroup) {
 		})
 		for dc := range w.layout.datacenters() {
 			wg.Go(func() { w.watchStatus(ctx, m, dc) })
+			if m.Server && w.layout.Enrolled {
+				wg.Go(func() { w.watchSecrets(ctx, m, dc) })
+			}
 		}
 	}
 }

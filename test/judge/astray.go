@@ -11,7 +11,7 @@ import (
 	"consul.internal/test/judge/model"
 )
 
-// This file has the one repair that an agent may need: "consul join". The manual prescribes it if a client agent or a branch knows no
+// This file has a repair that an agent may need: "consul join". The manual prescribes it if a client agent or a branch knows no
 // present address of its servers (docs/reference/cluster.md, "Leaving and failing"; docs/guides/enrolment-repairs.md, "The servers have new addresses").
 
 // astrayLimit is how long the operator waits for such an agent to return by itself.
@@ -72,14 +72,15 @@ func (w *world) joinMovedServer(x *extra) {
 // join is "consul join" on m. On a server, it has -wan. An enrolled machine has a token that needs no server. Without one, the
 // operator types the command at the server.
 func (w *world) join(m, server *machine) error {
+	pool := ""
+	if m.Server {
+		pool = "?wan=true"
+	}
 	if !w.layout.Enrolled {
-		_, err := w.order(w.t.Context(), "join", server, put(mayControlAgents, "/v1/agent/join/"+m.ip, nil))
+		_, err := w.order(w.t.Context(), "join", server, put(mayControlAgents, "/v1/agent/join/"+m.ip+pool, nil))
 		return err
 	}
-	path := fmt.Sprintf("/v1/agent/join/%s", server.ip)
-	if m.Server {
-		path += "?wan=true"
-	}
+	path := "/v1/agent/join/" + server.ip + pool
 	return w.attempt(w.t.Context(), "join", m, path, func(ctx context.Context) error {
 		if reply := request(ctx, m.agent, m.agent.Identity().Secrets().ReadOnly, http.MethodPut, path, nil); reply.Code != http.StatusOK {
 			return fmt.Errorf("%s at %s: %d %s", path, m, reply.Code, reply.Body)

@@ -32,7 +32,7 @@
 // with each other and with a snapshot (states.go).
 //
 // The agents start through test/lab, as those of the scenarios do. The judge repairs an agent only as the manual tells an operator to
-// (astray.go, claims.go, rebuilds.go).
+// (astray.go, claims.go, rebuilds.go). stranded.go and secrets.go check two stated limits between datacenters.
 //
 // DrawShort starts close to a rare event instead (plan_short.go), and Shrink removes the steps that a failure does not need. Package
 // test/simrun runs a plan under the overlay of test/replay, which also fixes the order of goroutines and the agents' own random numbers.

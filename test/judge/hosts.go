@@ -71,11 +71,13 @@ func (w *world) movedServer() undo {
 	if !w.mayMove(m) {
 		return nil
 	}
+	known := w.wanMembers(m.agent)
 	return w.take("server moved", []*machine{m}, func(m *machine) { w.kill(m, false) }, func(m *machine) {
 		m.closing.Wait()
 		w.newAddress(m)
 		w.plugIn(m)
 		w.change(func() { m.unannounced = w.gossipIsCut(m) })
+		w.noteStranded(m, known)
 		w.start(m)
 	})
 }

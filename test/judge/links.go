@@ -119,6 +119,22 @@ type wanMember struct {
 	Status     int
 }
 
+// wanMembers returns the members of a server's WAN pool, or nil if the agent does not list them.
+func (w *world) wanMembers(agent *Agent) (members []wanMember) {
+	if agent != nil {
+		_ = json.Unmarshal(request(w.t.Context(), agent, mayAll.secret(), http.MethodGet, wanMembersPath, nil).Body.Bytes(), &members)
+	}
+	return members
+}
+
+// notAlive returns the servers that are not alive in an agent's WAN pool.
+func (w *world) notAlive(agent *Agent, servers []*machine) []*machine {
+	members := w.wanMembers(agent)
+	return slices.DeleteFunc(slices.Clone(servers), func(m *machine) bool {
+		return slices.ContainsFunc(members, func(x wanMember) bool { return x.Tags.ID == m.id() && x.Status == int(gossip.StatusAlive) })
+	})
+}
+
 // wanAddress returns the address at which others join a server. That of a linked server is a placeholder.
 func (w *world) wanAddress(m *machine) string {
 	if !w.linked(m) {

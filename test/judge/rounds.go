@@ -53,6 +53,7 @@ func (w *world) play(round Round) {
 	}
 	until(w.now() + time.Hour)
 	w.commands.Wait()
+	w.joinStranded()
 	w.joinAstray()
 }
 

@@ -29,12 +29,15 @@ func faults(ctx context.Context, agent *Agent) []situation.Finding {
 	return slices.DeleteFunc(r.Findings, func(f situation.Finding) bool { return f.State == situation.Note || f.Topic == situation.TopicChecks })
 }
 
+// lacksNames reports whether a machine still runs an agent, and that agent has no current names of a datacenter.
+func (w *world) lacksNames(m *machine, agent *Agent, dc model.Datacenter) bool {
+	a := model.Answer{Name: &model.Name{Text: fmt.Sprintf("%s.service.%s.consul.", model.PresenceService, dc)}}
+	return agent != nil && w.running(m) == agent && dig(agent, &a) == nil && (a.Stale || a.Failed)
+}
+
 // watchStatus checks, until ctx is done, that an agent shows a fault while it has no current names of a datacenter.
 func (w *world) watchStatus(ctx context.Context, m *machine, dc model.Datacenter) {
-	broken := func(agent *Agent) bool {
-		a := model.Answer{Name: &model.Name{Text: fmt.Sprintf("%s.service.%s.consul.", model.PresenceService, dc)}}
-		return agent != nil && w.running(m) == agent && dig(agent, &a) == nil && (a.Stale || a.Failed)
-	}
+	broken := func(agent *Agent) bool { return w.lacksNames(m, agent, dc) }
 	for since := w.now(); w.rest(ctx, statePause); {
 		agent := w.running(m)
 		if !broken(agent) {

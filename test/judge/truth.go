@@ -197,7 +197,7 @@ func (w *world) observe(m *machine) model.Machine {
 	seen.Awaited = m.agent == nil && m.announced > 0
 	seen.Spare, seen.Astray, seen.Unlisted = m.spare.Load(), m.astray, m.unlisted
 	seen.Asleep, seen.Crashed, seen.Node = m.asleep, m.programDown, m.node
-	seen.Entering = m.unannounced
+	seen.Entering, seen.Stranded = m.unannounced, m.stranded
 	seen.Replaced = m.Server && w.linked(m) && m.disks != m.pooled && !w.rebuilding[m.DC]
 	if m.agent != nil && w.layout.Enrolled {
 		m.dnsSecret = m.agent.dnsSecret()
@@ -209,7 +209,7 @@ func (w *world) observe(m *machine) model.Machine {
 	for dc := range model.Datacenters {
 		seen.Accepted[dc] = w.truth[w.truth[dc].primary].tokens[m.token] && (!w.copies[dc] || w.truth[dc].tokens[m.token])
 		if w.layout.Enrolled {
-			seen.Accepted[dc] = w.acceptsEnrolled(m, dc)
+			seen.Accepted[dc], seen.Unreplicated[dc] = w.acceptsEnrolled(m, dc), w.lacksNewSecret(dc, m)
 		}
 	}
 	if m.agent == nil || m.frozen {

@@ -125,6 +125,7 @@ type machine struct {
 	revoked        bool                  // the operator has begun to revoke this server
 	unlisted       bool                  // its token does not allow its services yet
 	astray         bool                  // see noteAstray
+	stranded       bool                  // see noteStranded
 	node           string                // the present node name
 	formerNodes    []string              // earlier ones, which the gossip pools may still have
 	ip             string                // the address in the network, which follows nic

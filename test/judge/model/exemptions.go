@@ -10,41 +10,43 @@ type Exemption string
 
 // The exemptions for answers.
 const (
-	AllDatacenters    Exemption = "a name for all datacenters"
-	AnnouncedRestart  Exemption = "an announced restart"
-	Astray            Exemption = "an agent knows no address of a server"
-	AwaitedRestore    Exemption = "a cluster awaits its restore"
-	DatacenterGone    Exemption = "a datacenter has left or was removed"
-	EmptiedName       Exemption = "a name has lost its instances"
-	ExecutionByLeader Exemption = "an execution over HTTP needs a leader"
-	FirstLookup       Exemption = "a first lookup awaits a connection"
-	ForwardedAddress  Exemption = "an unknown address goes to the recursors"
-	FrozenMachine     Exemption = "a frozen machine's kernel answers"
-	HeldSite          Exemption = "a site is held"
-	LateCommit        Exemption = "a new leader commits a former \"alive\""
-	LaterState        Exemption = "a later state after a repair"
-	Leaving           Exemption = "an agent leaves"
-	MovedServer       Exemption = "a moved server is unknown"
-	NameTaken         Exemption = "a predecessor holds a server's name"
-	NewDisk           Exemption = "a new disk or DNS token"
-	NewOrder          Exemption = "a new order of the datacenters"
-	NewServer         Exemption = "a new server learns the datacenters"
-	NoOtherDatacenter Exemption = "a server knows no other datacenter"
-	OmittedName       Exemption = "a list omits an unknown name"
-	OneQueryResult    Exemption = "one result for each prepared query"
-	ReaderUnchecked   Exemption = "a restart drops a reader's rights"
-	RebuiltServer     Exemption = "a rebuilt server cannot register"
-	Rejoining         Exemption = "an agent joins after a leave"
-	RestoredHealth    Exemption = "a backup has the health of its time"
-	SharedMark        Exemption = "a list has one stale mark"
-	Suspend           Exemption = "a suspend ages the names"
-	TokenFetch        Exemption = "a server fetches a token"
-	TokenRefused      Exemption = "a DNS token is refused"
-	TokenUnchecked    Exemption = "a DNS token cannot be checked"
-	TriedFailover     Exemption = "a failover is tried for a local token"
-	UnknownAge        Exemption = "a restart hides the age of a name"
-	UnknownTarget     Exemption = "a target is unknown"
-	UnsavedName       Exemption = "a crash takes a new name"
+	AllDatacenters     Exemption = "a name for all datacenters"
+	AnnouncedRestart   Exemption = "an announced restart"
+	Astray             Exemption = "an agent knows no address of a server"
+	AwaitedRestore     Exemption = "a cluster awaits its restore"
+	DatacenterGone     Exemption = "a datacenter has left or was removed"
+	EmptiedName        Exemption = "a name has lost its instances"
+	ExecutionByLeader  Exemption = "an execution over HTTP needs a leader"
+	FirstLookup        Exemption = "a first lookup awaits a connection"
+	ForwardedAddress   Exemption = "an unknown address goes to the recursors"
+	FrozenMachine      Exemption = "a frozen machine's kernel answers"
+	HeldSite           Exemption = "a site is held"
+	LateCommit         Exemption = "a new leader commits a former \"alive\""
+	LaterState         Exemption = "a later state after a repair"
+	Leaving            Exemption = "an agent leaves"
+	MovedServer        Exemption = "a moved server is unknown"
+	NameTaken          Exemption = "a predecessor holds a server's name"
+	NewDisk            Exemption = "a new disk or DNS token"
+	NewOrder           Exemption = "a new order of the datacenters"
+	NewServer          Exemption = "a new server learns the datacenters"
+	NoOtherDatacenter  Exemption = "a server knows no other datacenter"
+	OmittedName        Exemption = "a list omits an unknown name"
+	OneQueryResult     Exemption = "one result for each prepared query"
+	ReaderUnchecked    Exemption = "a restart drops a reader's rights"
+	RebuiltServer      Exemption = "a rebuilt server cannot register"
+	Rejoining          Exemption = "an agent joins after a leave"
+	RestoredHealth     Exemption = "a backup has the health of its time"
+	SecretUnreplicated Exemption = "the primary has died amid new secrets"
+	SharedMark         Exemption = "a list has one stale mark"
+	StrandedServers    Exemption = "only servers have moved together"
+	Suspend            Exemption = "a suspend ages the names"
+	TokenFetch         Exemption = "a server fetches a token"
+	TokenRefused       Exemption = "a DNS token is refused"
+	TokenUnchecked     Exemption = "a DNS token cannot be checked"
+	TriedFailover      Exemption = "a failover is tried for a local token"
+	UnknownAge         Exemption = "a restart hides the age of a name"
+	UnknownTarget      Exemption = "a target is unknown"
+	UnsavedName        Exemption = "a crash takes a new name"
 )
 
 // The exemptions for the checks of package judge.
@@ -214,9 +216,17 @@ func AnswerExemptions() []Terms {
 		Condition: "A dead agent or an unchecked instance is in the answers after a restore.",
 		Permit:    "docs/guides/backup.md: a restore replaces the whole state. G11 gives the limit.",
 	}, {
+		Name: SecretUnreplicated, Until: "the primary has a leader; meanwhile the run demands that the status gives the cause",
+		Condition: "Names are stale or fail through a server whose new secret another secondary datacenter has not copied.",
+		Permit:    "The stated limit of R2 and R3.",
+	}, {
 		Name: SharedMark, Until: "all names in the list must be current",
 		Condition: "A list of the steered port is marked as stale, and that would be right for another of its names.",
 		Permit:    "R3 holds for each name. docs/reference/api.md: the mark is a header of the whole reply.",
+	}, {
+		Name: StrandedServers, Until: "the operator has run consul join -wan, which the run demands that the status names",
+		Condition: "The only servers of two datacenters are no source for each other after both have moved to unknown addresses.",
+		Permit:    "The stated limit of G11, R1 and R3.",
 	}, {
 		Name: Suspend, Limit: lostAfter,
 		Condition: "A server that has slept takes the other datacenters for lost. Any agent that has slept is beyond MaxStale until " +

@@ -124,6 +124,18 @@ func exemptionPairs() map[Exemption][]pair {
 			s.cut(30, client)
 			s.says(40, reverse)
 		}}},
+		SecretUnreplicated: {{65, 66, func(s *story, x float64) {
+			s.cut(30)
+			s.last().Machines[s1].Unreplicated[dc2] = true
+			s.cut(60)
+			s.says(x, remote, in2).Stale = true
+		}}},
+		StrandedServers: {{65, 66, func(s *story, x float64) {
+			s.cut(30)
+			s.last().Machines[s1].Stranded, s.last().Machines[s2].Stranded = true, true
+			s.cut(60)
+			s.says(x, remote, in2).Stale = true
+		}}},
 		HeldSite: {{65, 66, func(s *story, x float64) {
 			held(s)
 			s.cut(60)

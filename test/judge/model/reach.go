@@ -180,6 +180,8 @@ func (n network) checks(server, agent int) bool {
 	switch {
 	case n.exempt(TokenRefused, !n.Machines[agent].Accepted[dc]), n.exempt(TokenUnchecked, n.Machines[server].Empty):
 		return false
+	case n.exempt(SecretUnreplicated, n.Machines[agent].Unreplicated[dc]):
+		return false
 	case n.HasTokens[dc]:
 		return true
 	case n.Primary[primary] == primary && n.anyServer(primary, asks):
@@ -215,6 +217,9 @@ func (n network) isGone(dc Datacenter) bool { return n.exempt(DatacenterGone, n.
 // that passes may be between them.
 func (n network) connects(from, to int, passes func(hub int) bool) bool {
 	if n.Agents[from].DC != n.Agents[to].DC && (n.outside(from) || n.outside(to)) {
+		return false
+	}
+	if from != to && n.exempt(StrandedServers, n.Machines[from].Stranded && n.Machines[to].Stranded) {
 		return false
 	}
 	return n.hasPath(from, to, passes)

@@ -119,6 +119,8 @@ type Machine struct {
 	Entering bool
 	// Astray reports that a client agent may know no present address of its servers.
 	Astray bool
+	// Stranded reports that the only server of a datacenter has moved, as have those of the others, and knows no present address of them.
+	Stranded bool
 	// Unlisted reports that the token of a rebuilt server does not allow its services yet.
 	Unlisted bool
 	// Replaced reports that a linked server has an empty disk, and that its predecessor may still hold its name in the WAN pool.
@@ -140,6 +142,8 @@ type Machine struct {
 	Holds Set
 	// Accepted reports for each datacenter whether the agent's DNS token is valid there.
 	Accepted [Datacenters]bool
+	// Unreplicated reports for each datacenter that it lacks the new secret of that token, while the primary has no leader.
+	Unreplicated [Datacenters]bool
 	// OldSecret reports that a new root has replaced the secret of that token, and that the agent has not taken the new one yet.
 	OldSecret bool
 }
