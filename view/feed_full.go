@@ -239,13 +239,10 @@ func (s *feedSession) fullEvents(sub *feedSubscription) []Event {
 		return nil
 	}
 	age := f.deps.LeaderAge()
-	events, p := sub.full.chunk(func(subject Subject, old *content) []Event {
+	events, p := sub.full.chunk(!sub.transfer.empty(), func(subject Subject, old *content) []Event {
 		return f.fullReply(subject, old, &sub.filter).eventsFor(sub.seq, f.life, age)
 	})
-	if p != nil {
-		events = append(events, Event{Subject: sub.subject, Seq: sub.seq, Position: f.life, LeaderAge: age, Full: p})
-	}
-	return events
+	return s.chunkEvents(sub, events, Event{Subject: sub.subject, Seq: sub.seq, Position: f.life, LeaderAge: age, Full: p}, time.Now())
 }
 
 // fullReply returns the reply that updates one name of a full copy. Replies are cached, so that a change is encoded once for all

@@ -23,6 +23,7 @@ type feedSession struct {
 	waiting       []*feedSubscription // subscriptions whose position is ahead of this server's
 	secret        string              // the token of the latest subscription; earlier ones may carry a former token
 	tokenRefused  bool
+	probeWaits    bool // the probe's reply waits for a transfer, because it proves that all earlier answers have arrived
 }
 
 // feedSubscription is one session's subscription to one subject.
@@ -61,7 +62,8 @@ func (s *feedSession) Send(a Ask) error {
 		s.continueFull(a)
 		return nil
 	}
-	if old := s.subscriptions[a.Subject]; old != nil {
+	old := s.subscriptions[a.Subject]
+	if old != nil {
 		s.drop(old)
 	}
 	if a.Stop {
@@ -82,6 +84,7 @@ func (s *feedSession) Send(a Ask) error {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
 	sub := &feedSubscription{subscription: newSubscription(a), session: s, filter: filter}
+	sub.held = old != nil && old.held
 	s.subscriptions[a.Subject] = sub
 	if f.subscriptions[a.Subject] == nil {
 		f.subscriptions[a.Subject] = map[*feedSubscription]struct{}{}
@@ -163,7 +166,7 @@ func (s *feedSession) markNames() {
 
 // restart resends every subject in full after a reset or a change of epoch.
 func (s *feedSession) restart() {
-	s.parts, s.beat = nil, nil
+	s.beat = nil // but the parts of a begun event follow, or the subscriber would join them with the next one
 	for _, sub := range s.subscriptions {
 		if !sub.answered {
 			continue // already queued, or waiting for this server to catch up
@@ -183,6 +186,7 @@ func (s *feedSession) Next(beat bool) (e Event, ok bool, again time.Time, err er
 	}
 	now := time.Now()
 	s.retry(now)
+	s.resumeProbe()
 	if beat {
 		s.markNames() // a heartbeat implies that the name index is current too
 	}
@@ -195,6 +199,17 @@ func (s *feedSession) Next(beat bool) (e Event, ok bool, again time.Time, err er
 		}
 	}
 	return Event{}, false, again, nil
+}
+
+// resumeProbe queues the probe again when it no longer waits for a transfer.
+func (s *feedSession) resumeProbe() {
+	if !s.probeWaits || s.transfersUpdate() {
+		return
+	}
+	s.probeWaits = false
+	if sub := s.subscriptions[probeSubject()]; sub != nil {
+		s.markChanged(sub)
+	}
 }
 
 // heartbeat returns a heartbeat with the feed's position.
@@ -240,11 +255,19 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 		return nil
 	}
 	if k := sub.subject.Kind; k == KindService || k == KindEndpoints || k.isDocument() {
-		if sub.answered && !sub.visible && !s.mayRead(sub) {
+		if sub.answered && !sub.visible && sub.transferred == nil && !s.mayRead(sub) {
 			return nil // do not reveal that a hidden subject changed
 		}
 	}
+	if !sub.transfer.empty() {
+		return nil
+	}
+	if sub.subject == probeSubject() && s.transfersUpdate() {
+		s.probeWaits = true
+		return nil
+	}
 	what, shared := s.change(sub)
+	shared = shared && sub.transferred == nil
 	a := f.replies.get(what)
 	if a == nil || !shared {
 		a = s.answer(sub)
@@ -252,9 +275,18 @@ func (s *feedSession) events(sub *feedSubscription) []Event {
 			f.replies.put(what, a)
 		}
 	}
+	events := a.eventsFor(sub.seq, f.life, f.deps.LeaderAge())
+	switch {
+	case !sub.mayTransfer(events):
+	case a.service != nil:
+		return s.transferUpdate(sub, events, snapshot{service: a.service}, time.Now())
+	case sub.subject.Kind == KindIndex && events[0].Reset:
+		return s.transferUpdate(sub, events, snapshot{names: f.everyName(), at: f.life}, time.Now())
+	}
 	sub.service, sub.visible, sub.sent, sub.index = a.service, a.visible, what.to, f.life.Index
-	sub.answered, sub.from, sub.sum = true, Position{}, 0
-	return a.eventsFor(sub.seq, f.life, f.deps.LeaderAge())
+	sub.from, sub.sum = Position{}, 0
+	sub.noteAnswer()
+	return events
 }
 
 // mayRead reports whether the service, endpoints or document that sub names exists and is at least partly readable by the
@@ -391,6 +423,9 @@ func (s *feedSession) serviceEvent(sub *feedSubscription, e *Event, now *Service
 	f := s.feed
 	old := sub.service
 	switch {
+	case sub.transferred != nil:
+		e.Changes = sub.transferred.serviceChanges(now)
+		return
 	case now == nil:
 		e.Reset = true
 		return
@@ -428,6 +463,14 @@ func (s *feedSession) namesFrom(sub *feedSubscription) (uint64, bool) {
 }
 
 func (s *feedSession) indexEvent(sub *feedSubscription, e *Event) {
+	if f, had := s.feed, sub.transferred; had != nil {
+		if had.at.sameLife(f.life) && had.at.Index >= f.ring.floor { // much cheaper than the comparison
+			e.Added, e.Removed = f.ring.nameChanges(had.at.Index)
+		} else {
+			e.Added, e.Removed = had.nameChanges(f.everyName())
+		}
+		return
+	}
 	if from, ok := s.namesFrom(sub); ok {
 		e.Added, e.Removed = s.feed.ring.nameChanges(from)
 		return

@@ -261,7 +261,7 @@ func TestFeedParts(t *testing.T) {
 		defer ses.Close()
 		_ = ses.Send(view.Ask{Subject: svc("web")})
 		events := collect(t, ses)
-		if len(events) != 4 || !events[0].Reset || events[1].Reset || events[2].Position.Index != 0 || events[3].Position.Index != 1 {
+		if len(events) != 33 || !events[0].Reset || events[1].Reset || events[31].Position.Index != 0 || events[32].Position.Index != 1 {
 			t.Errorf("%d parts: %v %v", len(events), events[0].Reset, events[len(events)-1].Position)
 		}
 		m := newMirror(t, newNetwork(s))

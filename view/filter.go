@@ -144,7 +144,7 @@ func (f *Feed) applyFilter(all []*feedSubscription, filter Filter, err error) {
 		case err != nil:
 			s.deny(sub, endWithoutFilter(err))
 		case sub.filter.Rules != filter.Rules:
-			sub.revised = sub.revised || sub.answered
+			sub.revised = sub.revised || sub.answered || sub.transferred != nil
 			sub.filter, sub.answered, sub.from, sub.service = filter, false, Position{}, nil
 			s.markChanged(sub)
 		}

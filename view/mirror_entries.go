@@ -27,8 +27,9 @@ type entryTable struct {
 	entryDeps
 
 	bySubject   map[Subject]*entry
-	pending     map[*entry]struct{} // entries awaiting their first answer
-	provisional map[*entry]struct{} // subscribed entries that follow the full copy; see mirror_provisional.go
+	pending     map[*entry]struct{}  // entries awaiting their first answer
+	provisional map[*entry]struct{}  // subscribed entries that follow the full copy; see mirror_provisional.go
+	arriving    map[*entry]time.Time // entries with an incomplete update, and when it began; see mirror_suspended.go
 	lookup      lookup
 	mentioned   *nameSet // hashes of names known from events to exist, even if not yet in the name index
 	listeners   listeners
@@ -57,7 +58,7 @@ type entryDeps struct {
 func newEntryTable(deps entryDeps) entryTable {
 	return entryTable{
 		entryDeps: deps, bySubject: map[Subject]*entry{}, pending: map[*entry]struct{}{}, mentioned: newNameSet(),
-		provisional: map[*entry]struct{}{}, sweepWanted: make(chan struct{}, 1),
+		provisional: map[*entry]struct{}{}, arriving: map[*entry]time.Time{}, sweepWanted: make(chan struct{}, 1),
 	}
 }
 
@@ -249,6 +250,7 @@ func (t *entryTable) unsubscribe(e *entry) {
 		t.upstream.enqueue(e)
 	}
 	delete(t.provisional, e)
+	delete(t.arriving, e)
 	t.detach(e)
 }
 
@@ -339,7 +341,8 @@ func (t *entryTable) sweepSoon() { notify.Signal(t.sweepWanted) }
 func (t *entryTable) sweepPending(now time.Time) {
 	const grace = 2 * time.Second // long enough for a user to retry the query
 	for e := range t.pending {
-		if e.waiters == 0 && e.pins == 0 && now.Sub(e.since) > grace {
+		arriving := e.parts != nil && t.upstream.connected() // the next lookup would begin the transfer again
+		if e.waiters == 0 && e.pins == 0 && !arriving && now.Sub(e.since) > grace {
 			t.remove(e, nil)
 		}
 	}

@@ -2,6 +2,7 @@ package view
 
 import (
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -97,6 +98,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 		if e.Position != (Position{}) {
 			return &e, nil
 		}
+		e.Changes, e.Added, e.Removed = slices.Clip(e.Changes), slices.Clip(e.Added), slices.Clip(e.Removed) // the sender may share them
 		en.parts, en.weight = &e, weight
 		return nil, nil
 	}
@@ -104,9 +106,9 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 		return nil, fault.Newf(fault.Invalid,
 			"%s is too large for this agent's DNS cache: reduce its instances or their metadata", e.Subject)
 	}
-	p.Changes = append(p.Changes[:len(p.Changes):len(p.Changes)], e.Changes...)
-	p.Added = append(p.Added[:len(p.Added):len(p.Added)], e.Added...)
-	p.Removed = append(p.Removed[:len(p.Removed):len(p.Removed)], e.Removed...)
+	p.Changes = append(p.Changes, e.Changes...)
+	p.Added = append(p.Added, e.Added...)
+	p.Removed = append(p.Removed, e.Removed...)
 	if e.Position == (Position{}) {
 		return nil, nil
 	}

@@ -50,11 +50,3 @@ func (t *entryTable) followCopy() {
 		}
 	}
 }
-
-// suspend keeps heartbeats from confirming e's value until its subscription delivers the next one, also at the Relay's subscribers.
-func (t *entryTable) suspend(e *entry) {
-	t.detach(e)
-	for sub := range e.relayed {
-		sub.doubt()
-	}
-}

@@ -114,6 +114,7 @@ func (r *receiver) nextAsk() (Ask, bool) {
 	case r.index.entry:
 		a.From, a.Sum = r.index.absent.resume(), r.index.hashes.sum()
 	default:
+		a.Suspends = r.cfg.remote() && !r.cfg.Relayed
 		if v := e.value.Load(); v != nil {
 			a.From, a.Sum = v.resume(), cmp.Or(v.service.sum(), zoneOf(v.document).Sum())
 			a.Whole = a.Sum == 0 // a position alone does not prove that the server has the same content

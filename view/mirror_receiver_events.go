@@ -68,6 +68,9 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 	if err != nil {
 		r.dropped++
 	}
+	if en != r.index.entry {
+		r.entries.noteParts(en)
+	}
 	if err != nil || complete == nil {
 		return nil, err
 	}
@@ -159,6 +162,7 @@ func (r *receiver) handleHeartbeat(session *serverSession, t Position, leaderAge
 	if t == (Position{}) {
 		return
 	}
+	r.entries.suspendArriving()
 	switch b := session.beat.Load(); {
 	case b == nil:
 	case b.position.before(t):

@@ -106,10 +106,14 @@ func (sub *relaySubscription) confirmed(current bool) {
 // endRelayed ends all subscriptions to an entry that the mirror removes.
 func (e *entry) endRelayed(why Event) {
 	for sub := range e.relayed {
-		s := sub.session
-		s.drop(sub)
-		_ = s.end(sub.endEvent(why)) // if the outbox is full, the missing heartbeats end the session
+		sub.end(why)
 	}
+}
+
+func (sub *relaySubscription) end(why Event) {
+	s := sub.session
+	s.drop(sub)
+	_ = s.end(sub.endEvent(why)) // if the outbox is full, the missing heartbeats end the session
 }
 
 // add merges in newer changes. The latest change to each name wins.

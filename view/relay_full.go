@@ -90,7 +90,7 @@ func (s *relaySession) fullEvents(sub *relaySubscription, now time.Time) (events
 	}
 	switch {
 	case sub.full.notice != nil, f.state == FullCurrent:
-		events, head.Full = sub.full.chunk(func(subject Subject, old *content) []Event {
+		events, head.Full = sub.full.chunk(!sub.transfer.empty(), func(subject Subject, old *content) []Event {
 			e, ok := fullUpdate(subject, old, f.content(subject))
 			if !ok {
 				return nil
@@ -101,8 +101,5 @@ func (s *relaySession) fullEvents(sub *relaySubscription, now time.Time) (events
 	case sub.full.sent == FullCurrent: // heartbeats must not confirm the subscriber's copy for now
 		sub.full.sent, head.Full = FullWaiting, &Progress{State: FullWaiting}
 	}
-	if head.Full == nil {
-		return nil
-	}
-	return append(events, head)
+	return s.chunkEvents(sub, events, head, now)
 }

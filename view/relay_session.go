@@ -45,7 +45,8 @@ func (s *relaySession) Send(a Ask) error {
 		s.continueFull(a)
 		return nil
 	}
-	if old := s.subscriptions[a.Subject]; old != nil {
+	old := s.subscriptions[a.Subject]
+	if old != nil {
 		s.drop(old)
 	}
 	if a.Stop {
@@ -62,6 +63,7 @@ func (s *relaySession) Send(a Ask) error {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
 	sub := &relaySubscription{subscription: newSubscription(a), session: s}
+	sub.held = old != nil && old.held
 	if a.Subject.Kind == KindFull {
 		return s.startFull(sub, a)
 	}
@@ -193,19 +195,21 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 		return s.fullEvents(sub, now)
 	}
 	v := s.current(sub, now)
-	if v == nil {
+	if v == nil || !sub.transfer.empty() {
 		return nil
 	}
 	st := v.state(now, s.m.cfg.StaleAfter)
 	e := Event{Subject: sub.subject, Seq: sub.seq, Position: v.resume(), LeaderAge: st.Age}
 	first, last := !sub.answered, sub.last
-	sub.answered, sub.last = true, v
+	sub.last = v
 	if sub.entry == nil {
-		return s.indexEvents(sub, e, first, v)
+		return s.indexEvents(sub, e, now)
 	}
 	same := last != nil && last.content == v.content
 	hasSum := first && !sub.complete && sub.sum != 0 && sub.from.sameLife(v.position)
 	switch {
+	case sub.transferred != nil:
+		e.Changes = sub.transferred.serviceChanges(v.service)
 	case hasSum && sub.sum == sub.entry.sumOf(v.service):
 		e.Changes = v.service.unchanged()
 	case !first && same && last.position.sameLife(v.position):
@@ -218,7 +222,12 @@ func (s *relaySession) events(sub *relaySubscription, now time.Time) []Event {
 	default:
 		e.Reset, e.Changes = true, v.changes()
 	}
-	return split(e)
+	events := split(e)
+	if v.service != nil && sub.mayTransfer(events) {
+		return s.transferUpdate(sub, events, snapshot{service: v.service}, now)
+	}
+	sub.noteAnswer()
+	return events
 }
 
 // sumOf returns the fingerprint of s, a version of e's service. The result is cached, so that it is computed once for all
@@ -230,18 +239,25 @@ func (e *entry) sumOf(s *Service) uint64 {
 	return e.sum
 }
 
-func (s *relaySession) indexEvents(sub *relaySubscription, e Event, first bool, v *value) []Event {
-	n := sub.index
+func (s *relaySession) indexEvents(sub *relaySubscription, e Event, now time.Time) []Event {
+	n, had := sub.index, sub.transferred
 	sub.index = indexChanges{}
-	if first || n.reset {
+	switch {
+	case had != nil && n.reset:
+		e.Added, e.Removed = had.nameChanges(s.m.index.everyName())
+	case had == nil && (!sub.answered || n.reset):
 		e.Reset, e.Added = true, s.m.index.everyName()
-		return split(e)
-	}
-	if len(n.added)+len(n.removed) == 0 {
+	case had == nil && len(n.added)+len(n.removed) == 0:
 		return nil
+	default:
+		e.Added, e.Removed = n.added, n.removed
 	}
-	e.Added, e.Removed = n.added, n.removed
-	return split(e)
+	events := split(e)
+	if e.Reset && sub.mayTransfer(events) {
+		return s.transferUpdate(sub, events, snapshot{names: e.Added}, now)
+	}
+	sub.noteAnswer()
+	return events
 }
 
 // cause returns why the session has ended.

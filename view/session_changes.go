@@ -101,11 +101,11 @@ func memberChanges(now *Service, keys map[key]struct{}) []changefeed.Change {
 	return out
 }
 
-// Size limits for one part of a large event. A part must fit in a single transport message: 256
-// instances of 4 KB, or 64 K hashes of 9 bytes, are well below 4 MB.
+// Size limits for one part of a large event. A heartbeat waits for one part of a transfer, which takes about a quarter of a
+// second at 512 kbit/s.
 const (
-	partChanges = 256
-	partHashes  = 64 << 10
+	partChanges = 32
+	partHashes  = 2 << 10
 )
 
 // split divides a large event into parts. Only the last part has the position.

@@ -15,10 +15,10 @@ import (
 //
 //  1. The subscriber divides its names into buckets, and sends the fingerprint of each (Ask.Sums).
 //  2. If buckets differ, the server replies with their numbers and the size of the copy.
-//  3. The subscriber asks for one chunk after the other (Ask.More), so that heartbeats and lookups never wait behind a
-//     large transfer. A chunk is ordinary events with the Seq of the subscription, followed by a Progress.
-//  4. At FullCurrent the subscriber deletes those names of the differing buckets that were not sent. Later changes come in
-//     chunks too, and heartbeats confirm the copy in between.
+//  3. The subscriber answers each Progress of FullLoading by asking for the next chunk (Ask.More). A chunk is such a Progress,
+//     and ordinary events with the Seq of the subscription. Heartbeats and lookups overtake these; see session_transfer.go.
+//  4. The last chunk is small, and ends with FullCurrent. The subscriber then deletes those names of the differing buckets that
+//     were not sent. Later changes come in chunks too, and heartbeats confirm the copy in between.
 
 // FullState is the state of a full copy, or the reason why there is no copy. The values are part of the wire protocol and the HTTP
 // API.
@@ -65,6 +65,9 @@ const (
 	// chunkWeight is the size of one chunk of a full copy, in bytes of estimated memory. A chunk is about a third as large on the
 	// wire.
 	chunkWeight = 128 << 10
+	// lastChunkWeight limits the chunk that makes a copy current, because heartbeats wait for it. It takes about a quarter of a second
+	// at 512 kbit/s.
+	lastChunkWeight = 32 << 10
 )
 
 func fullSubject() Subject { return Subject{Kind: KindFull} }
@@ -174,14 +177,14 @@ func (s *fullSender) stop(why FullState) {
 	s.unsent, s.notice, s.paused = nil, &Progress{State: why}, true
 }
 
-// chunk returns the next events of a full copy, and the Progress to send after them. p is nil if there is nothing to send. update
-// returns the events for one name.
-func (s *fullSender) chunk(update func(Subject, *content) []Event) (events []Event, p *Progress) {
+// chunk returns the next events of a full copy, and their Progress. p is nil if there is nothing to send. busy tells that the previous
+// chunk is still being sent. update returns the events for one name.
+func (s *fullSender) chunk(busy bool, update func(Subject, *content) []Event) (events []Event, p *Progress) {
 	if s.notice != nil {
 		p, s.notice, s.sent = s.notice, nil, s.notice.State
 		return nil, p
 	}
-	if s.paused {
+	if s.paused || busy {
 		return nil, nil
 	}
 	weight := 0
@@ -200,6 +203,10 @@ func (s *fullSender) chunk(update func(Subject, *content) []Event) (events []Eve
 		}
 	}
 	s.unsent = nil
+	if weight > lastChunkWeight {
+		s.sent = FullLoading
+		return events, &Progress{State: FullLoading}
+	}
 	if len(events) == 0 && s.sent == FullCurrent {
 		return nil, nil // the subscriber may not read what has changed
 	}

@@ -17,13 +17,23 @@ type subscription struct {
 	sum      uint64      // Ask.Sum; used until the first event is sent
 	deadline time.Time   // when to stop waiting for this server to catch up with the subscriber
 	complete bool        // Ask.Whole: the subscriber needs the complete content, and from is only a lower bound
+	suspends bool        // Ask.Suspends
 	answered bool        // the first event has been sent
 	queued   bool
+
+	held        bool      // the subscriber has content from this session, maybe by an earlier subscription, which heartbeats confirm
+	transfer    backlog   // see session_transfer.go
+	transferred *snapshot // the content of the transfer, until an event has completed it
 }
 
 func newSubscription(a Ask) subscription {
-	return subscription{subject: a.Subject, seq: a.Seq, secret: a.Secret, from: a.From, complete: a.Whole, sum: a.Sum}
+	return subscription{
+		subject: a.Subject, seq: a.Seq, secret: a.Secret, from: a.From, complete: a.Whole, sum: a.Sum, suspends: a.Suspends,
+	}
 }
+
+// noteAnswer records that an update is complete.
+func (s *subscription) noteAnswer() { s.answered, s.held, s.transferred = true, true, nil }
 
 func (s *subscription) renew(from, to string) {
 	if s.secret == from {
@@ -61,9 +71,11 @@ type outbox[T interface {
 
 	queue   []T     // subscriptions that need an update, oldest first, without duplicates
 	ends    []Event // events that end subscriptions
-	parts   []Event // remaining parts of a large event
+	parts   backlog // remaining parts of a large event
 	beat    *pendingBeat
 	beatNow bool // send a heartbeat without waiting for the next interval
+
+	transfers []T // subscriptions with a transfer, in the order of their turns
 }
 
 func (o *outbox[T]) Done() <-chan struct{} { return o.ended }
@@ -89,9 +101,10 @@ func (o *outbox[T]) unmark(t T) {
 			}
 		}
 	}
-	if len(o.parts) > 0 && o.parts[0].Seq == b.seq && o.parts[0].Subject == b.subject {
-		o.parts = nil
+	if p := o.parts.events; len(p) > 0 && p[0].Seq == b.seq && p[0].Subject == b.subject {
+		o.parts = backlog{}
 	}
+	o.stopTransfer(t)
 }
 
 // end queues an event that ends a subscription. An error means that the outbox is full and the
@@ -107,7 +120,7 @@ func (o *outbox[T]) end(e Event) error {
 }
 
 // next returns the next event, if there is one. It calls the events function for each queued subscription in turn, until one has
-// something to send. If beat is set, next first queues a heartbeat built by pulse.
+// something to send. Transfers come last. If beat is set, next first queues a heartbeat built by pulse.
 func (o *outbox[T]) next(now time.Time, beat bool, pulse func(time.Time) *pendingBeat, events func(T) []Event) (Event, bool) {
 	for {
 		if e, ok := o.due(now, beat, pulse); ok {
@@ -116,9 +129,9 @@ func (o *outbox[T]) next(now time.Time, beat bool, pulse func(time.Time) *pendin
 		beat = false // o.due has already queued the heartbeat
 		t, ok := o.take()
 		if !ok {
-			return Event{}, false
+			return o.nextOfTransfers(now)
 		}
-		o.parts = events(t)
+		o.parts = backlog{events(t), now}
 	}
 }
 
@@ -133,8 +146,8 @@ func (o *outbox[T]) due(now time.Time, beat bool, pulse func(now time.Time) *pen
 	if len(o.ends) > 0 {
 		return pop(&o.ends), true
 	}
-	if len(o.parts) > 0 {
-		return pop(&o.parts), true
+	if !o.parts.empty() {
+		return o.parts.pop(now), true
 	}
 	if b := o.beat; b != nil && b.after == 0 {
 		o.beat = nil

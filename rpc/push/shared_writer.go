@@ -29,7 +29,6 @@ type writerState struct {
 	head    *head     // of the event that is being sent, or nil
 	content []byte    // the unsent rest of the current event
 	since   time.Time // when the head's age was measured
-	split   bool      // the subscriber has split the update, and more parts follow
 }
 
 // round collects the frames of one write.
@@ -199,13 +198,7 @@ func (c *sharedConn) begin(s *serverSession, e view.Event) error {
 	if e.Heartbeat {
 		s.last = e.Position
 	}
-	if !s.split || e.Heartbeat {
-		s.since = time.Now()
-	}
-	if e.End == "" {
-		s.split = !e.Heartbeat && e.Position == view.Position{}
-	}
-	s.head, s.content = &head{e.Seq, min(e.LeaderAge, maxAge), e.Position}, content
+	s.head, s.content, s.since = &head{e.Seq, min(e.LeaderAge, maxAge), e.Position}, content, time.Now()
 	s.unread.Add(int64(len(content) + eventCost))
 	return nil
 }

@@ -1,0 +1,53 @@
+package view
+
+import "time"
+
+// A heartbeat confirms all values of its session. A suspended entry is the exception: its value is a last known answer until the
+// subscription delivers the next one. The mirror's mu is held in all functions of this file.
+
+// relayPatience is how long the Relay's subscribers wait for a suspended entry. Their other names age meanwhile.
+const relayPatience = 300 * time.Millisecond
+
+// suspend keeps heartbeats from confirming e's value until its subscription delivers the next one, also at the Relay's subscribers.
+func (t *entryTable) suspend(e *entry) {
+	t.detach(e)
+	for sub := range e.relayed {
+		sub.doubt()
+	}
+}
+
+// noteParts records whether an update of e is incomplete, after a part has arrived.
+func (t *entryTable) noteParts(e *entry) {
+	if _, begun := t.arriving[e]; e.parts == nil {
+		delete(t.arriving, e)
+	} else if !begun {
+		t.arriving[e] = time.Now()
+	}
+}
+
+// suspendArriving suspends the entries whose updates a heartbeat has overtaken, as Ask.Suspends promises. Call it before the heartbeat
+// counts.
+//
+// If an update takes long, the Relay ends its subscriptions to that name, so that heartbeats confirm the other names again. A subscriber
+// keeps its last known answer, and subscribes again at its next lookup.
+func (t *entryTable) suspendArriving() {
+	for e, began := range t.arriving {
+		if e.parts == nil { // the subscription was replaced
+			delete(t.arriving, e)
+			continue
+		}
+		if t.isProvisional(e) {
+			continue
+		}
+		t.suspend(e)
+		if time.Since(began) < relayPatience {
+			continue
+		}
+		for sub := range e.relayed {
+			if sub.unconfirmed {
+				sub.confirmed(true)
+				sub.end(Event{End: EndLimit})
+			}
+		}
+	}
+}
