@@ -1,10 +1,16 @@
 package gossip
 
 import (
+	"context"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
+	"consul.internal/internal/roundtrip"
+	"consul.internal/internal/sleep"
 	"consul.internal/test/memnet"
 )
 
@@ -45,7 +51,7 @@ func TestFarMemberIsNotSuspected(t *testing.T) {
 
 func TestSilentMemberFailsOnAnyPath(t *testing.T) {
 	for name, tt := range map[string]struct{ delay, within time.Duration }{
-		"near": {10 * time.Millisecond, 14 * time.Second}, // two probe intervals and the suspicion
+		"near": {10 * time.Millisecond, 15 * time.Second}, // two probe intervals and the suspicion take up to 14 s
 		"far":  {350 * time.Millisecond, 20 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -60,4 +66,36 @@ func TestSilentMemberFailsOnAnyPath(t *testing.T) {
 			})
 		})
 	}
+}
+
+// farHub is a network whose dials pass through a far hub, which takes four round trips.
+type farHub struct{ Network }
+
+func (farHub) Dial(ctx context.Context, _ string) (net.Conn, error) {
+	const trip = 700 * time.Millisecond
+	if sleep.For(ctx, trip) {
+		roundtrip.Of(ctx).Guess(trip)
+	}
+	if !sleep.For(ctx, 3*trip) {
+		return nil, ctx.Err()
+	}
+	c, _ := net.Pipe()
+	return c, nil
+}
+
+func TestProbeLearnsDistanceOfHub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		timers := DefaultWAN().Timers
+		tr := &transport{
+			network: farHub{}, ctx: t.Context(), started: make(chan struct{}), distances: new(distances), probeUnanswered: func(string) {},
+			dialTimeout: timers.DialTimeout, streamTimeout: timers.StreamTimeout,
+		}
+		tr.start()
+		for i, want := range []bool{false, true} {
+			_, err := tr.DialAddressTimeout(memberlist.Address{Name: "n1", Addr: "10.0.0.2:8302"}, timers.ProbeInterval-timers.ProbeTimeout)
+			if (err == nil) != want {
+				t.Errorf("the dial of probe %d returns %v, want success: %t", i+1, err, want)
+			}
+		}
+	})
 }

@@ -236,11 +236,10 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 		return nil, errEnded
 	}
 	var exchange, probe bool
-	var slack time.Duration
 	switch {
 	case to.Name == "" || t.probeUnanswered == nil: // the dial is for a join
 	case timeout != t.streamTimeout:
-		probe, slack = true, t.distances.to(to.Addr).Slack()
+		probe = true
 		t.probeUnanswered(to.Name)
 		if at, err := netip.ParseAddrPort(to.Addr); err == nil && t.unanswered != nil {
 			t.unanswered(at)
@@ -254,14 +253,18 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 			to.Addr = t.exchangePeer(at).String()
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, min(timeout, t.dialTimeout)+slack)
+	distance, limit := t.distances.to(to.Addr), min(timeout, t.dialTimeout)
+	if probe || exchange {
+		limit += distance.Slack()
+	}
+	// A dial through a hub reports the distance of that hub, even if it then runs out of time.
+	ctx, cancel := context.WithTimeout(distance.Dialing(t.ctx), limit)
 	defer cancel()
 	began := time.Now()
 	c, err := t.network.Dial(ctx, to.Addr)
 	if err != nil {
 		return nil, err
 	}
-	distance := t.distances.to(to.Addr)
 	distance.Observe(time.Since(began))
 	if probe {
 		c = probeStream{c, distance.Slack()}
