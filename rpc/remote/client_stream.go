@@ -21,7 +21,7 @@ type clientStream struct {
 
 func (s *clientStream) Send(v any) error {
 	req := &outgoingMessage{body: v}
-	err := s.stream.SendMsg(req)
+	err := s.conn.send(s.stream, req)
 	switch {
 	case err == nil:
 		return nil
@@ -36,7 +36,7 @@ func (s *clientStream) Send(v any) error {
 
 func (s *clientStream) Recv(into any) error {
 	rep := &incomingMessage{body: into}
-	err := s.stream.RecvMsg(rep)
+	err := receiveWhole(s.stream, rep)
 	if err == nil && rep.err == nil {
 		return nil
 	}

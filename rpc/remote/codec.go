@@ -28,8 +28,8 @@ type outgoingMessage struct {
 	body    any
 	encoded []byte // set if body has been encoded already
 	sent    bool
-	size    int // set together with sent
 	err     error
+	written signalingPool // optional
 }
 
 // incomingMessage is a request or a reply to receive. It records any decoding error, which gRPC would otherwise replace
@@ -43,26 +43,32 @@ type incomingMessage struct {
 	call context.Context
 	read bool // the call is a read, so its reply may wait for a turn
 
-	notice  func(grace time.Duration) // takes the notices before the reply; nil if the call expects none
-	arrived bool                      // a message other than a notice has arrived
+	notice     func(grace time.Duration) // takes the notices before the reply; nil if the call expects none
+	pieces     []byte                    // what has arrived of a large message
+	incomplete bool                      // see receiveWhole
+}
+
+// encode sets msg.encoded, unless that has been done.
+func (c grpcCodec) encode(msg *outgoingMessage) error {
+	if msg.encoded == nil {
+		msg.encoded, msg.err = c.Encode(msg.body)
+	}
+	return msg.err
 }
 
 func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
 	msg, ok := v.(*outgoingMessage)
-	if ok && msg.encoded != nil {
-		return mem.BufferSlice{mem.SliceBuffer(msg.encoded)}, nil
+	if !ok {
+		msg = &outgoingMessage{body: v}
 	}
-	if ok {
-		v = msg.body
-	}
-	b, err := c.Encode(v)
-	if ok {
-		msg.sent, msg.size, msg.err = err == nil, len(b), err
-	}
-	if err != nil {
+	if err := c.encode(msg); err != nil {
 		return nil, err
 	}
-	return mem.BufferSlice{mem.SliceBuffer(b)}, nil
+	msg.sent = true
+	if msg.written != nil {
+		return mem.BufferSlice{mem.NewBuffer(&msg.encoded, msg.written)}, nil
+	}
+	return mem.BufferSlice{mem.SliceBuffer(msg.encoded)}, nil
 }
 
 func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
@@ -76,7 +82,12 @@ func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
 			return nil
 		}
 	}
-	r.arrived = true
+	if r.incomplete {
+		if data, ok = r.join(data); !ok {
+			return nil
+		}
+		r.incomplete = false
+	}
 	if r.call != nil { // one read of the connection can bring the replies to hundreds of calls
 		cpu.Pace(r.call)
 	}

@@ -25,6 +25,7 @@ import (
 // call after a failure. It implements rpc.Caller and rpc.Streamer.
 type Conn struct {
 	cfg     ConnConfig
+	codec   grpcCodec
 	options []grpc.DialOption
 	stop    context.CancelFunc
 	life    context.Context // context for pings; canceled when the Conn is closed
@@ -65,7 +66,7 @@ func NewConn(cfg ConnConfig) (*Conn, error) {
 	if cfg.Trip != nil {
 		pauses.MaxDelay, connect = backoffWAN, connectWAN
 	}
-	c := &Conn{cfg: cfg}
+	c := &Conn{cfg: cfg, codec: encoding}
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.options = []grpc.DialOption{
 		grpc.WithContextDialer(c.dial),

@@ -45,27 +45,39 @@ func (u untilLatest) Deadline() (time.Time, bool) { return u.latest, true }
 func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string, req *outgoingMessage, rep *incomingMessage) error {
 	ctx = metadata.AppendToOutgoingContext(ctx, classHeader, cpu.ClassOf(ctx).String())
 	at, latest, _ := deadline.Of(ctx)
-	if !at.Before(latest) || !c.extends() {
+	movable := at.Before(latest) && c.extends()
+	if !movable && c.cfg.Trip == nil { // neither notices nor pieces can come
 		return channel.Invoke(ctx, path, req, rep, grpc.Trailer(&rep.trailer))
 	}
-	slack := c.cfg.Trip.Slack()
-	timeout := max(time.Until(at)-slack, time.Until(at)/4) // the slack is for the path, but dialing may have used some of it
-	timed := metadata.AppendToOutgoingContext(ctx, timeoutHeader, strconv.FormatInt(timeout.Microseconds(), 10))
-	s, err := channel.NewStream(untilLatest{timed, latest}, &grpc.StreamDesc{ServerStreams: true}, path, grpc.Trailer(&rep.trailer))
+	if err := c.codec.encode(req); err != nil {
+		return err
+	}
+	wire := ctx
+	if movable {
+		slack := c.cfg.Trip.Slack()
+		timeout := max(time.Until(at)-slack, time.Until(at)/4) // the slack is for the path, but dialing may have used some of it
+		wire = untilLatest{metadata.AppendToOutgoingContext(ctx, timeoutHeader, strconv.FormatInt(timeout.Microseconds(), 10)), latest}
+		rep.notice = func(grace time.Duration) { deadline.Prolong(ctx, slack+min(grace, deadline.Unlimited)) }
+	}
+	kind := &grpc.StreamDesc{ServerStreams: true, ClientStreams: needsPieces(req.encoded)}
+	s, err := channel.NewStream(wire, kind, path, grpc.Trailer(&rep.trailer))
 	if err != nil {
 		return err
 	}
-	if err := s.SendMsg(req); err != nil {
-		return err
-	}
-	if req.size >= large {
+	if movable && len(req.encoded) >= large {
 		deadline.Extend(ctx)
 	}
-	rep.notice = func(grace time.Duration) { deadline.Prolong(ctx, slack+min(grace, deadline.Unlimited)) }
-	for err == nil {
-		err = s.RecvMsg(rep)
+	if err := c.send(s, req); err != nil && !errors.Is(err, io.EOF) { // after io.EOF, RecvMsg returns the reason
+		return err
 	}
-	if rep.arrived && errors.Is(err, io.EOF) {
+	_ = s.CloseSend() // never fails
+	if err := receiveWhole(s, rep); err != nil {
+		return err
+	}
+	for err == nil { // gRPC releases the stream when its trailer has been read
+		err = s.RecvMsg(&incomingMessage{body: new(struct{})})
+	}
+	if errors.Is(err, io.EOF) {
 		return nil
 	}
 	return err

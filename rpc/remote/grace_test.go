@@ -1,7 +1,9 @@
 package remote_test
 
 import (
+	"bytes"
 	"errors"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc"
+	"consul.internal/rpc/pace"
 	"consul.internal/rpc/remote"
 	"consul.internal/test/memnet"
 	"google.golang.org/grpc"
@@ -110,6 +113,39 @@ func TestServerWithoutPacing(t *testing.T) {
 		}
 		if err == nil || !strings.Contains(err.Error(), "reached") {
 			t.Errorf("the second call returned %v, want the handler's error", err)
+		}
+	})
+}
+
+// TestMessagesInPieces checks the sizes around the borders of pieces, in calls and streams.
+func TestMessagesInPieces(t *testing.T) {
+	withRemotePair(t, time.Millisecond, true, func(t *testing.T, p *pair) {
+		stream, err := rpc.OpenStream(t.Context(), p.conn, talks)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stream.Close()
+		for size := 3*pace.Piece - 80; size < 3*pace.Piece; size++ {
+			in := &thing{Bytes: make([]byte, size)}
+			_, _ = rand.NewChaCha8([32]byte{}).Read(in.Bytes)
+			if out, err := rpc.Call(t.Context(), p.conn, echo, in); err != nil || !bytes.Equal(out.Bytes, in.Bytes) {
+				t.Fatalf("a call with %d bytes returned other bytes, and the error %v", size, err)
+			}
+			if err := stream.Send(in); err != nil {
+				t.Fatal(err)
+			}
+			if out, err := stream.Recv(); err != nil || !bytes.Equal(out.Bytes, in.Bytes) {
+				t.Fatalf("a stream returned other bytes than the %d that were sent, and the error %v", size, err)
+			}
+		}
+		for _, m := range []rpc.Method[thing, thing]{echo, large} {
+			in := &thing{}
+			if m.Name == echo.Name {
+				in.Bytes = make([]byte, 9<<20)
+			}
+			if _, err := rpc.Call(t.Context(), p.conn, m, in); fault.Of(err) != fault.Invalid {
+				t.Errorf("%s with 9 MB returned %q %v, want it refused as invalid", m.Name, fault.Of(err), err)
+			}
 		}
 	})
 }

@@ -10,12 +10,8 @@ import (
 // pacedMark is the first byte of a connection that continues as a pace.Conn. HTTP/2 begins with "P".
 const pacedMark = 0xc5
 
-// offerPacing begins a paced connection, unless the server has not understood the previous one. Gossip may still show the version
-// from before a downgrade. offerPacing closes raw after an error.
+// offerPacing begins a paced connection. It closes raw after an error.
 func (c *Conn) offerPacing(raw net.Conn) (net.Conn, error) {
-	if previous := c.paced.Swap(nil); previous != nil && previous.Foreign() {
-		return raw, nil
-	}
 	if _, err := raw.Write([]byte{pacedMark}); err != nil {
 		_ = raw.Close() // the first error is the one to report
 		return nil, err

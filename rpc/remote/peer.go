@@ -4,11 +4,12 @@ import (
 	"context"
 	"net"
 
+	"consul.internal/rpc/pace"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 )
 
-// connCredentials makes a call's connection available to connOf. Its handshake only
+// connCredentials makes a call's connection available to infoOf. Its handshake only
 // tells paced connections from others, because the listener has already completed TLS.
 type connCredentials struct {
 	credentials.TransportCredentials
@@ -16,17 +17,21 @@ type connCredentials struct {
 
 func (connCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	accepted, err := acceptPacing(c)
-	return accepted, connInfo{c}, err
+	_, paced := accepted.(*pace.Conn)
+	return accepted, connInfo{c, paced}, err
 }
 
 func (c connCredentials) Clone() credentials.TransportCredentials { return c }
 
-type connInfo struct{ conn net.Conn }
+type connInfo struct {
+	conn  net.Conn
+	paced bool
+}
 
 func (connInfo) AuthType() string { return "listener" }
 
-// connOf returns the connection of an incoming call to a Server.
-func connOf(ctx context.Context) net.Conn {
+// infoOf describes the connection of an incoming call to a Server.
+func infoOf(ctx context.Context) connInfo {
 	p, _ := peer.FromContext(ctx)
-	return p.AuthInfo.(connInfo).conn
+	return p.AuthInfo.(connInfo)
 }

@@ -98,7 +98,10 @@ func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 	if !ours {
 		return fault.Newf(fault.NotFound, "unknown operation %q: this server may run an older version than the caller", path)
 	}
-	ctx := rpc.WithConn(incoming(ss.Context()), connOf(ss.Context()))
+	if infoOf(ss.Context()).paced {
+		ss = pacedServerStream{ss, s.codec}
+	}
+	ctx := rpc.WithConn(incoming(ss.Context()), infoOf(ss.Context()).conn)
 	if op, ok := s.deps.Contract[name]; ok {
 		return s.call(ctx, ss, op)
 	}
@@ -115,7 +118,7 @@ func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operatio
 	if err := receive(ss, in); err != nil {
 		return err
 	}
-	if err := s.deps.Permit(connOf(ss.Context()), op.Name); err != nil {
+	if err := s.deps.Permit(infoOf(ss.Context()).conn, op.Name); err != nil {
 		return err
 	}
 	reply, err := s.perform(ctx, ss, op, in.body)
@@ -134,7 +137,7 @@ func (s *Server) perform(ctx context.Context, ss grpc.ServerStream, op rpc.Opera
 	if err := s.deps.Handler.Call(ctx, op.Name, in, reply.body); err != nil {
 		return nil, err
 	}
-	encode := func() { reply.encoded, _ = s.codec.Encode(reply.body) } // after an error, sendMessage tries again and reports it
+	encode := func() { _ = s.codec.encode(reply) } // after an error, sendMessage tries again and reports it
 	if rpc.ReadOf(in) == nil {
 		encode() // a write has happened, so its reply must not wait
 	} else if err := cpu.Run(ctx, cpu.SizeOf(reply.body), encode); err != nil {
@@ -155,7 +158,7 @@ func ping(ss grpc.ServerStream) error {
 
 // receive reads and decodes the next message. A malformed message yields a fault.Invalid error.
 func receive(ss grpc.ServerStream, into *incomingMessage) error {
-	err := ss.RecvMsg(into)
+	err := receiveWhole(ss, into)
 	switch {
 	case err == nil && into.err == nil:
 		return nil

@@ -1,0 +1,98 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
+
+	"consul.internal/rpc/codec"
+	"consul.internal/rpc/pace"
+)
+
+// gRPC's writer alternates between one queued event and 16 KB of waiting data. On a narrow path, a large message would thus limit
+// the other calls of its connection to about one a second. So on a paced connection, a large message travels as many small ones, and
+// gRPC gets each piece only when it has written the previous one. Each piece begins with a byte that begins no CBOR value.
+const (
+	pieceMark     = 0xfd
+	lastPieceMark = 0xfe
+)
+
+// messageStream is what grpc.ClientStream and grpc.ServerStream have in common.
+type messageStream interface {
+	Context() context.Context
+	SendMsg(any) error
+	RecvMsg(any) error
+}
+
+// needsPieces reports whether an encoded message is large. One that is too large is left to gRPC, which refuses it.
+func needsPieces(encoded []byte) bool {
+	return len(encoded) >= large && len(encoded) <= codec.MaxMessage
+}
+
+// sendPaced sends msg on a paced connection.
+func (c grpcCodec) sendPaced(s messageStream, msg *outgoingMessage) error {
+	if c.encode(msg) != nil || !needsPieces(msg.encoded) {
+		return s.SendMsg(msg)
+	}
+	ctx := s.Context() // this also ends a client's transparent retries, for which gRPC would keep the pieces
+	rest := msg.encoded
+	for msg.sent = true; len(rest) > pace.Piece; rest = rest[pace.Piece:] {
+		piece := &outgoingMessage{encoded: slices.Concat([]byte{pieceMark}, rest[:pace.Piece]), written: make(signalingPool)}
+		if err := s.SendMsg(piece); err != nil {
+			return err
+		}
+		select {
+		case <-piece.written:
+		case <-ctx.Done(): // the next SendMsg reports why
+		}
+	}
+	return s.SendMsg(&outgoingMessage{encoded: slices.Concat([]byte{lastPieceMark}, rest)})
+}
+
+// signalingPool is the mem.BufferPool of a single buffer. It is closed when gRPC no longer needs that buffer.
+type signalingPool chan struct{}
+
+func (signalingPool) Get(length int) *[]byte { return new(make([]byte, length)) }
+func (p signalingPool) Put(*[]byte)          { close(p) }
+
+// receiveWhole reads the next message of s, with all its pieces and the notices before it.
+func receiveWhole(s messageStream, into *incomingMessage) (err error) {
+	for into.incomplete = true; into.incomplete && err == nil; {
+		err = s.RecvMsg(into)
+	}
+	return err
+}
+
+// join adds data to the pieces of r. It returns the whole message, or false if that has not arrived yet.
+func (r *incomingMessage) join(data mem.BufferSlice) (_ mem.BufferSlice, whole bool) {
+	var mark [1]byte
+	if data.CopyTo(mark[:]); mark[0] != pieceMark && mark[0] != lastPieceMark {
+		return data, true
+	}
+	if r.pieces = append(r.pieces, data.Materialize()[1:]...); len(r.pieces) > codec.MaxMessage {
+		r.err, r.incomplete = fmt.Errorf("it is larger than %d bytes", codec.MaxMessage), false
+		return nil, false
+	}
+	return mem.BufferSlice{mem.SliceBuffer(r.pieces)}, mark[0] == lastPieceMark
+}
+
+// pacedServerStream is a grpc.ServerStream on a paced connection.
+type pacedServerStream struct {
+	grpc.ServerStream
+	codec grpcCodec
+}
+
+func (s pacedServerStream) SendMsg(m any) error {
+	return s.codec.sendPaced(s.ServerStream, m.(*outgoingMessage))
+}
+
+// send sends msg on a stream of c.
+func (c *Conn) send(s grpc.ClientStream, msg *outgoingMessage) error {
+	if c.paced.Load() == nil {
+		return s.SendMsg(msg)
+	}
+	return c.codec.sendPaced(s, msg)
+}
