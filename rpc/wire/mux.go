@@ -58,6 +58,8 @@ type Mux struct {
 // errClosed is returned for connections that are interrupted by Close.
 var errClosed = fmt.Errorf("the server port was closed, because this server shuts down: %w", net.ErrClosed)
 
+var errAbandoned = errors.New("the client closed its connection to the server port during the TLS handshake")
+
 // errSilent means that the client sent no data before closing the connection, or sent only an MTU probe.
 var errSilent = errors.New("the client closed its connection to the server port before the first byte")
 
@@ -246,6 +248,8 @@ func (m *Mux) serve(raw net.Conn) {
 	case m.ctx.Err() != nil, errors.Is(err, errMisdirected):
 	case errors.Is(err, errSilent): // a port scan or a TCP check
 		m.log.Debug("Connection was closed before its first byte", zap.Stringer("from", c.RemoteAddr()))
+	case errors.Is(err, errAbandoned): // a far server dials several times at once, and keeps the first connection
+		m.log.Debug("Connection was closed during the TLS handshake", zap.Stringer("from", c.RemoteAddr()))
 	default:
 		m.logRefused(c.RemoteAddr(), err)
 	}
@@ -323,7 +327,10 @@ func (m *Mux) handshake(ctx context.Context, c net.Conn) (*tls.Conn, error) {
 	}
 	m.crowd.Pass(ctx)
 	t := tls.Server(&prefixConn{Conn: c, prefix: []byte{firstTLS}}, m.deps.TLS.Server())
-	if err := t.HandshakeContext(ctx); err != nil {
+	switch err := t.HandshakeContext(ctx); {
+	case errors.Is(err, io.EOF): // a peer that refuses the handshake sends an alert instead
+		return nil, errAbandoned
+	case err != nil:
 		return nil, fmt.Errorf("the TLS handshake with an agent failed: %w", err)
 	}
 	return t, nil
