@@ -49,6 +49,7 @@ func (r *receiver) attach(peer Peer) *serverSession {
 	defer r.mu.Unlock()
 	r.sessions++
 	session := r.upstream.activate(peer)
+	r.judge.noteSession(peer.Trip.Slack())
 	r.downstream.newSession()
 	if e := r.zones.list.Load(); e != nil && e.value.Load() == nil {
 		r.upstream.resubscribe(e)

@@ -153,6 +153,9 @@ func (r *receiver) noteHeartbeat(session *serverSession, t Position, asOf time.T
 	if confirms {
 		r.upstream.confirmed = asOf
 	}
+	if t == (Position{}) && session.detour != (Detour{}) { // the relay lacks the names too, and knows the slack of its own path
+		r.judge.excuseNewcomer(asOf)
+	}
 	r.judge.noteHeartbeat(confirms, asOf)
 }
 

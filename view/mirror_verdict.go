@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/steer"
 )
 
@@ -27,6 +28,7 @@ type judge struct {
 	onChange   func(datacenter string, v steer.Verdict) // called when the datacenter is lost or recovers
 
 	judgement
+	opened   time.Time
 	reported bool // value of Lost that was last logged and passed to onChange
 }
 
@@ -47,10 +49,25 @@ func newJudge(cfg MirrorConfig, deps MirrorDeps, onLost func()) judge {
 func (j *judge) open(saved steer.Verdict) {
 	j.Verdict, j.reported = saved, saved.Lost
 	j.LastCurrent = j.clock.FromWall(j.LastCurrent)
-	if !j.Lost {
-		j.Excuse(j.clock.Now().Add(-steer.StaleAfter))
+	if j.opened = j.clock.Now(); !j.Lost {
+		j.Excuse(j.opened.Add(-steer.StaleAfter))
 	}
 	j.publish()
+}
+
+// noteSession records that a server has accepted a session, and the slack of its path.
+func (j *judge) noteSession(slack time.Duration) {
+	j.excuseNewcomer(j.opened.Add(slack - steer.StaleAfter))
+}
+
+// excuseNewcomer gives more time to a datacenter that has never been current. On a far path, its first names need more than
+// lostAfter, because it must itself connect to the primary to resolve the token.
+func (j *judge) excuseNewcomer(until time.Time) {
+	latest := j.opened.Add(roundtrip.MaxSlack - steer.StaleAfter)
+	if v := j.verdict(j.clock.Now()); v.LastCurrent.IsZero() && !v.Lost && until.After(v.Since()) && !until.After(latest) {
+		v.Excuse(until)
+		j.publish()
+	}
 }
 
 // advance brings v up to date.

@@ -55,3 +55,29 @@ func TestJudgeWithoutItsServersKeepsTheVerdict(t *testing.T) {
 		}
 	})
 }
+
+// TestJudgeGivesOnlyNewcomersTheSlack checks when a datacenter is lost whose sessions open, but bring no names.
+func TestJudgeGivesOnlyNewcomersTheSlack(t *testing.T) {
+	for name, tt := range map[string]struct {
+		known       bool // an earlier run has seen the datacenter current
+		slack, want time.Duration
+	}{
+		"near":          {want: steer.DefaultLostAfter},
+		"far":           {slack: 3 * time.Second, want: steer.DefaultLostAfter + 3*time.Second},
+		"far and known": {known: true, slack: 3 * time.Second, want: steer.DefaultLostAfter},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var saved steer.Verdict
+			if tt.known {
+				saved.LastCurrent = time.Now().Add(-time.Hour)
+			}
+			j, began := newJudge(RemoteMirrorConfig("dc2"), MirrorDeps{Logger: zap.NewNop()}, func() {}), time.Now()
+			for j.open(saved); !j.lostAt(time.Now()) && time.Since(began) < time.Minute; time.Sleep(time.Second) {
+				j.noteSession(tt.slack)
+			}
+			if got := time.Since(began); got != tt.want {
+				t.Errorf("%s: the datacenter was lost after %v, want %v", name, got, tt.want)
+			}
+		})
+	}
+}
