@@ -57,6 +57,7 @@ type Cache struct {
 	mu         sync.Mutex
 	entries    map[key]*list.Element // element values are *entry
 	emptied    map[key]Answer        // tombstones of entries whose result became empty; at most Config.Names
+	denials    map[key]*entry        // see noteDenial; at most Config.Names
 	lru        *list.List            // most recently used first
 	instances  int                   // total number of instances across all entries
 	watched    int                   // number of watched entries
@@ -90,7 +91,7 @@ type entry struct {
 
 func New(cfg Config, fetch Fetch) *Cache {
 	c := &Cache{cfg: cfg, fetch: fetch, entries: map[key]*list.Element{}, lru: list.New(), dirty: make(chan struct{}, 1)}
-	c.emptied, c.running = map[key]Answer{}, map[*run]bool{}
+	c.emptied, c.denials, c.running = map[key]Answer{}, map[key]*entry{}, map[*run]bool{}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -143,6 +144,7 @@ func (c *Cache) entry(k key) *entry {
 func (c *Cache) set(k key, a Answer) *entry {
 	a.Instances = slices.Clip(a.Instances)
 	delete(c.emptied, k)
+	delete(c.denials, k)
 	el, ok := c.entries[k]
 	if !ok {
 		el = c.lru.PushFront(&entry{key: k})
@@ -227,6 +229,7 @@ func (c *Cache) Forget(owner string) {
 	c.owner = owner
 	c.generation++
 	clear(c.emptied)
+	clear(c.denials)
 	c.markDirty() // rewrite the file for the new owner even if the cache is empty
 	for el := c.lru.Front(); el != nil; el = c.lru.Front() {
 		c.drop(el)

@@ -44,6 +44,9 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 	if drained != nil {
 		old = drained
 	}
+	if abandoned && old == nil && currentFar {
+		old = c.denial(k)
+	}
 	switch {
 	case abandoned && old != nil && !outdated:
 		return old.result(!old.keepsUp(clock)), nil
@@ -230,5 +233,11 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		e = c.set(r.key, a)
 		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(c.cfg.Clock, r.version), r.abandoned
 		c.rewatch(e, r.ask)
+	}
+	if !failed {
+		delete(c.denials, r.key)
+	}
+	if r.abandoned && r.generation == c.generation {
+		c.noteDenial(r.key, a, err, r.began)
 	}
 }

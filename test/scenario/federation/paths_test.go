@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/test/lab"
 	"consul.internal/test/memnet"
@@ -87,10 +88,17 @@ func TestLargeValueCrossesNarrowPath(t *testing.T) {
 				} {
 					result := make(chan error, 1)
 					go func() { result <- timed(n, call[0], call[1], valueTime) }()
-					for len(result) == 0 {
-						s.Must(timed(n, "PUT /v1/kv/small?dc="+tt.to+" x", "true", 2*time.Second))
-						s.Now("during the transfer", allReach(s))
+					var writes sync.WaitGroup
+					for i := 0; len(result) == 0; i++ {
+						writes.Go(func() {
+							if err := timed(n, "PUT /v1/kv/small?dc="+tt.to+" x", "true", 1500*time.Millisecond); err != nil {
+								t.Error(err)
+							}
+						})
+						s.Now("during the transfer", s.Answers(tt.from, "web.service."+tt.to, "NOERROR 10.9.0."+tt.to[2:]))
+						time.Sleep(100 * time.Millisecond)
 					}
+					writes.Wait()
 					s.Must(<-result)
 				}
 			})
@@ -171,4 +179,16 @@ func TestStatusOfFarDatacenter(t *testing.T) {
 			}
 		}
 	}, func(string) string { return "ui_config { enabled = true }" })
+}
+
+// TestFarQueryWithoutInstances checks that a remote prepared query is denied although each of its runs ends after G1's deadline.
+func TestFarQueryWithoutInstances(t *testing.T) {
+	t.Parallel()
+	withPath(t, "1s1 2s1 2c1", nil, lab.Path{RoundTrip: lab.Far().RoundTrip}, func(s *lab.Sites) {
+		s.Prepare("1s1", "db", query.Service{Service: "db"})
+		s.Eventually(10*time.Second, "without instances", s.Answers("2s1 2c1", "db.query.dc1", "NXDOMAIN"))
+		s.Eventually(10*time.Second, "without a query", s.Answers("2c1", "none.query.dc1", "NXDOMAIN"))
+		s.Place("1s1", "db", "10.9.1.1")
+		s.Eventually(5*time.Second, "with an instance", s.Answers("2s1 2c1", "db.query.dc1", "NOERROR 10.9.1.1"))
+	})
 }
