@@ -54,7 +54,7 @@ type Mirror struct {
 	entries    entryTable    // the names that were looked up
 	index      nameIndex     // which names exist
 	zones      zoneFollower  // the list of DNS zones
-	full       fullCopy      // all names, for outages
+	full       fullCopy      // all names, for outages and first lookups
 	restore    restoreWindow // how long a replaced cluster's names count
 	kept       keptNames     // those names
 	downstream downstream    // the sessions of the Relay

@@ -23,6 +23,19 @@ type arrivals struct {
 
 	beat    time.Time     // when the previous heartbeat was read
 	longest time.Duration // the longest gap between two events since the previous heartbeat
+
+	suspended time.Duration // the machine's total suspended time at the previous event
+}
+
+// slack returns how much of a far path's slack extends the silence limit for the next call of date. On such a path, a gap is usually a
+// lost packet, and Event.Delay dates the events behind it. So all of the slack counts, unless the machine's total suspended time has grown.
+func (a *arrivals) slack(ofPath, suspended time.Duration) time.Duration {
+	slept := suspended != a.suspended
+	a.suspended = suspended
+	if slept {
+		return 0
+	}
+	return ofPath
 }
 
 // date estimates the arrival time of an event that is read at now. If the agent was stalled briefly, date returns the earliest

@@ -35,3 +35,16 @@ func TestOverdueHeartbeatIsDatedBack(t *testing.T) {
 		}
 	}
 }
+
+// TestGapOnFarPath reads an event after a gap that exceeds the silence limit. Only a suspension makes it as old as the gap.
+func TestGapOnFarPath(t *testing.T) {
+	const gap, silenceLimit, slack = 1500 * time.Millisecond, time.Second, 3 * time.Second
+	for suspended, want := range map[time.Duration]time.Duration{0: gap, time.Second: 0} {
+		began := time.Unix(1, 0)
+		a := arrivals{last: began}
+		got, err := a.date(began.Add(gap), silenceLimit+a.slack(slack, suspended), 2*time.Second+slack)
+		if err != nil || got.Sub(began) != want {
+			t.Errorf("suspended for %v: date() = %v, %v; want %v", suspended, got.Sub(began), err, want)
+		}
+	}
+}

@@ -252,8 +252,10 @@ func (c *connector) read(session *serverSession, s Session, heard *atomic.Int64,
 		if err != nil {
 			return err
 		}
-		heard.Store(time.Now().UnixNano())
-		arrived, err := arrivals.date(c.clock.Now(), c.silenceLimit(), c.cfg.StaleAfter+trip.Slack())
+		now := time.Now()
+		heard.Store(now.UnixNano())
+		at := c.clock.At(now)
+		arrived, err := arrivals.date(at, c.silenceLimit()+arrivals.slack(trip.Slack(), at.Sub(now)), c.cfg.StaleAfter+trip.Slack())
 		if err != nil {
 			return err
 		}

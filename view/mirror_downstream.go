@@ -103,6 +103,20 @@ func (d *downstream) indexEnd(sub *relaySubscription) Event {
 	return sub.endEvent(Event{End: EndLimit})
 }
 
+// refreshStale sends an immediate heartbeat to each subscriber whose names have turned stale, if the mirror's are current as of asOf.
+// After lost packets on a far path, a client agent would otherwise stay stale until its next regular heartbeat.
+func (d *downstream) refreshStale(now, asOf time.Time) {
+	if now.Sub(asOf) > d.cfg.StaleAfter {
+		return
+	}
+	for s := range d.sessions {
+		if s.unconfirmed == 0 && now.Sub(s.asOf) > d.cfg.StaleAfter {
+			s.beatNow = true
+			s.wake()
+		}
+	}
+}
+
 // heartbeat requeues all subscriptions still awaiting their first event. If first is set, it also sends each relay session an
 // immediate heartbeat.
 //

@@ -188,6 +188,9 @@ func (r *receiver) handleHeartbeat(session *serverSession, t Position, leaderAge
 	}
 	r.upstream.floor.raise(t)
 	r.downstream.heartbeat(first)
+	if session.serves {
+		r.downstream.refreshStale(r.deps.Clock.Now(), asOf)
+	}
 	if time.Since(r.zones.asked) >= zonesRetry {
 		r.zones.subscribe()
 	}

@@ -24,6 +24,8 @@ type relaySession struct {
 	failed        error    // if non-nil, why the session must end
 	newest        Position // highest position of the changes sent so far
 	beaten        Position // position of the last heartbeat sent
+
+	asOf time.Time // when the names were current according to the last heartbeat with a position
 }
 
 // Send starts, replaces or stops a subscription, as the Ask requests.
@@ -152,6 +154,7 @@ func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
 	if s.server && b.position.before(s.newest) { // the subscriber may be catching up
 		s.m.upstream.catchUp()
 	}
+	s.asOf = b.asOf
 	return &pendingBeat{position: b.position, age: max(0, now.Sub(b.asOf))}
 }
 

@@ -537,3 +537,27 @@ func TestHeartbeatWithNewPositionOnly(t *testing.T) {
 		want(t, "without a leader", ask(t, m, "db"), "db: a/d stale")
 	})
 }
+
+// TestRelayEndsStalenessAtOnce has a subscriber with rare heartbeats. It gets another one when its names are stale, and no sooner.
+func TestRelayEndsStalenessAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newServer()
+		s.apply(5, set("a", "w", "web", ""))
+		m := newMirror(t, newNetwork(s), remote)
+		time.Sleep(time.Second)
+		sub, err := view.NewRelay(m, view.DefaultFeedConfig()).Subscribe(t.Context(), nil, func() {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer sub.Close()
+		beats := func(regular bool) string {
+			e, _, _, _ := sub.Next(regular)
+			return fmt.Sprint(e.Heartbeat)
+		}
+		want(t, "a regular heartbeat", beats(true), "true")
+		time.Sleep(1500 * time.Millisecond)
+		want(t, "a heartbeat while current", beats(false), "false")
+		time.Sleep(time.Second)
+		want(t, "a heartbeat when stale", beats(false), "true")
+	})
+}

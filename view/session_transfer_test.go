@@ -49,7 +49,7 @@ func upstreams(t *testing.T, test func(t *testing.T, s *server, source view.Sour
 	for _, name := range []string{"feed", "relay"} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				s := newServer()
+				s := newServer(func(c *view.FeedConfig) { c.RingBatches = 8 })
 				s.apply(5, append(instancesOf("large", 1000, ""), set("a", "w", "web", ""))...)
 				var source view.Source = newNetwork(s)
 				if name == "relay" {
@@ -63,7 +63,7 @@ func upstreams(t *testing.T, test func(t *testing.T, s *server, source view.Sour
 	}
 }
 
-// narrowSource opens sessions in which each change takes 10 ms, and each name of the index 0.1 ms.
+// narrowSource opens sessions in which each change takes 10 ms, and each name of the index 0.2 ms.
 type narrowSource struct{ view.Source }
 
 type narrowSession struct{ view.Session }
@@ -78,7 +78,7 @@ func (s narrowSource) Session(ctx context.Context, dc string) (view.Session, err
 
 func (s narrowSession) Recv() (view.Event, error) {
 	e, err := s.Session.Recv()
-	time.Sleep(time.Duration(len(e.Changes))*10*time.Millisecond + time.Duration(len(e.Added))*100*time.Microsecond)
+	time.Sleep(time.Duration(len(e.Changes))*10*time.Millisecond + time.Duration(len(e.Added))*200*time.Microsecond)
 	return e, err
 }
 
@@ -162,22 +162,23 @@ func (s *lastSession) Session(ctx context.Context, dc string) (view.Session, err
 
 // TestTransferOfNameIndex changes a large name index while it is sent, by few batches and by more than a server remembers.
 func TestTransferOfNameIndex(t *testing.T) {
-	for _, added := range []int{1, view.DefaultFeedConfig().RingBatches + 1} {
+	for _, added := range []int{1, 20} {
 		t.Run(fmt.Sprint(added), func(t *testing.T) {
 			upstreams(t, func(t *testing.T, s *server, source view.Source) {
 				var names []changefeed.Change
-				for i := range 30_000 {
+				for i := range 6000 {
 					names = append(names, set("a", fmt.Sprint("s", i), fmt.Sprint("s", i), ""))
 				}
 				s.apply(6, names...)
 				time.Sleep(time.Second)
 				m := newMirror(t, source, remote, func(c *view.MirrorConfig, _ *view.MirrorDeps) { c.Confirm = 0 })
 				want(t, "at first", sizeOf(t, m, "web"), "1")
+				want(t, "the index meanwhile", fmt.Sprint(m.Stats().Index), "0")
 				s.apply(7, gone("a", "s0"))
 				for i := range added {
 					s.apply(uint64(8+i), setNode(fmt.Sprint("new", i), "10.0.0.2"))
 				}
-				staysCurrent(t, 8*time.Second, "web: a/w", m)
+				staysCurrent(t, 4*time.Second, "web: a/w", m)
 				events := m.Stats().Events
 				want(t, "the deleted name, and its events", fmt.Sprint(sizeOf(t, m, "s0"), m.Stats().Events-events), "absent0")
 				if n, _, err := m.Node(t.Context(), "", "new0"); n == nil {
