@@ -35,6 +35,9 @@ func encrypted(l *Layout) bool    { return l.Encrypted }
 func unlinked(l *Layout) bool     { return !linked(l) }
 func enrolled(l *Layout) bool     { return l.Enrolled }
 
+// severalUnasked is for steps that last minutes, in which asking every agent would cost too much.
+func severalUnasked(l *Layout) bool { return several(l) && unaskedEnrolled(l) }
+
 func largeEnrolled(l *Layout) bool { return hasLarge(l) && l.Enrolled }
 
 // unaskedEnrolled is for steps in which servers outside the layout give answers. Package model does not know their catalogs.
@@ -132,6 +135,7 @@ func lifeKinds() []kind {
 		{"all servers replaced", episode, 3, enrolled, whole((*world).replaceAllServers)},
 		{"server revoked beside a dead one", episode, 2, largeEnrolled, whole((*world).revokeBesideDead)},
 		{"long time off", episode, 1, enrolled, whole((*world).switchAllOff)},
+		{"cut of weeks", episode, 1, severalUnasked, whole((*world).cutForWeeks)},
 		{"init -restore after a loss", episode, 3, enrolled, whole((*world).rebuildSite)},
 		{"init -restore after a theft", episode, 2, unaskedEnrolled, whole((*world).rebuildStolenSite)},
 		{"init -restore beside a live site", episode, 1, enrolled, whole((*world).rehearse)},

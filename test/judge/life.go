@@ -170,13 +170,19 @@ func (w *world) switchAllOff() {
 		w.sleep(1, 10)
 		w.commands.Wait()
 	}
+	w.powerOff(ends, 100, 500)
+	w.by(Return, w.now()+followLimit, w.allHaveReturned)
+}
+
+// powerOff leaves all machines without power for some days, and starts them again. ends starts those that are off already.
+func (w *world) powerOff(ends []undo, leastDays, mostDays time.Duration) {
 	w.closeLedger()
 	extras := w.runningExtras()
 	w.stopExtras()
 	for _, m := range w.where(func(m *machine) bool { return !m.busy }) {
 		ends = append(ends, w.killed("machine", m))
 	}
-	off := between(w.random, 100, 500) * 24 * time.Hour
+	off := between(w.random, leastDays, mostDays) * 24 * time.Hour
 	w.note("FAULT   all machines are off for %v", off)
 	w.timeOff += off
 	w.powerAt.Store(int64(w.now() + off))
@@ -189,7 +195,6 @@ func (w *world) switchAllOff() {
 		w.onDisk(w.startAside(x.machine))
 	}
 	w.change(func() { w.ledger.open = true })
-	w.by(Return, w.now()+followLimit, w.allHaveReturned)
 }
 
 // rest is sleep.For for the judge's loops, which would take hours of real time to run through the months of switchAllOff.
