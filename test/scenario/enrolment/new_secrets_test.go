@@ -47,20 +47,27 @@ func TestCutOffHubServerDeniesNoAlias(t *testing.T) {
 // TestClientGetsNewSecretsAfterOutage replaces the root when the pauses of a client agent have grown, because its server was down.
 // The agent must have its new secrets well before the former ones end.
 func TestClientGetsNewSecretsAfterOutage(t *testing.T) {
-	lab.WithFleet(t, func(f *lab.Fleet) {
-		f.Enrol("c", trust.Client, "fra")
-		for _, after := range []time.Duration{0, 5 * time.Second, 10 * time.Second} {
-			f.Down("fra1")
-			time.Sleep(30 * time.Second)
-			f.Up("fra1")
-			time.Sleep(after)
-			former := f.Identity("c").Secrets().DNS
-			f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
-			f.Eventually(5*time.Second, "new secrets", func() error {
-				return lab.Unless(f.Identity("c").Secrets().DNS != former, "the agent has its former secret; its server had run for %v", after)
+	for name, after := range map[string]time.Duration{"during a pause": 0, "after the first exchange": 9 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			lab.WithFleet(t, func(f *lab.Fleet) {
+				f.Enrol("c", trust.Client, "fra")
+				f.Settle()
+				former := f.Identity("c").Secrets().DNS
+				hasFormer := func(want bool) lab.Look {
+					return func() error {
+						got := f.Identity("c").Secrets().DNS == former
+						return lab.Unless(got == want, "the agent has its former secret: got %t, want %t", got, want)
+					}
+				}
+				f.Down("fra1")
+				f.Consistently(30*time.Second, "the server is down", hasFormer(true))
+				f.Up("fra1")
+				f.Consistently(after, "the server is back", hasFormer(true))
+				f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+				f.Eventually(4500*time.Millisecond, "new secrets", hasFormer(false))
 			})
-		}
-	})
+		})
+	}
 }
 
 // TestPrimaryDiesAmidNewSecrets checks the stated limit: ams has the new secrets and ber has not, until the primary runs again.
