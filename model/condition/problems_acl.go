@@ -83,12 +83,14 @@ var (
 	AgentTokenInsufficient = Problem{
 		Code: "agent-token-insufficient", Topic: "tokens", Severity: Degraded,
 		Meaning: "One of the agent's tokens is refused, or lacks a right.",
+		Follows: []Code{"secrets-differ"},
 		Remedy: do(`give it the right with "%s" on an enrolled cluster, and otherwise with "%s"`,
 			cmd{"consul", "allow", "-service=SERVICE", "NODE"}, cmd{"consul", "acl", "agent-token", "NODE"}),
 	}
 	DNSTokenRefused = Problem{
 		Code: "dns-token-refused", Topic: "agents", Severity: Down,
 		Meaning: "The DNS token of some agents is no longer valid.",
+		Follows: []Code{"secrets-differ"},
 		Remedy: do(`run "%s" on each of these machines, with a management token; `+
 			"an enrolled agent needs only a connection to its servers and to the primary datacenter",
 			cmd{"consul", "acl", "agent-token", "NODE"}),

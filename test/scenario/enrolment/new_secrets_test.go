@@ -1,6 +1,7 @@
 package enrolment_test
 
 import (
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -105,6 +106,15 @@ func TestPrimaryDiesAmidNewSecrets(t *testing.T) {
 			f.Eventually(20*time.Second, "the status gives the cause", blames(at, true))
 		}
 		f.Consistently(time.Minute, "the status keeps the cause", blames("ams1", true))
+		for _, at := range []string{"ams1", "ber1"} {
+			var report situation.Report
+			harness.Must(f.T, json.Unmarshal([]byte(f.Insist(at, "GET "+situation.Path, "")), &report))
+			for _, shown := range report.Causes() {
+				if shown.Code == condition.DNSTokenRefused.Code || shown.Code == condition.AgentTokenInsufficient.Code {
+					f.T.Errorf("the status of %s advises %q, but a new token cannot help", at, shown.Next)
+				}
+			}
+		}
 
 		f.Up("fra1")
 		f.Eventually(30*time.Second, "ams has the names of ber", resolves(f, "ams1", "web.service.ber.consul.", "ber1"))
