@@ -38,6 +38,15 @@ type Source struct {
 	// Version changes when the service changes or the view switches servers. A watched result with a different version may be
 	// outdated.
 	Version uint64
+	Index   uint64 // raft index of the service's last change
+}
+
+// versionOf returns s.Version, or 0 if the view has a change that the answer lacks. A slow path can delay an answer for seconds.
+func (s Source) versionOf(a *Answer) uint64 {
+	if a.Applied.Index != 0 && a.Applied.Index < s.Index {
+		return 0
+	}
+	return s.Version
 }
 
 func (c *Config) source(datacenter, service string) Source {

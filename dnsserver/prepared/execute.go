@@ -200,7 +200,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	a, err := c.fetchInSteps(ctx, r)
 	kept := gone(a, err) && c.keeps(r.key)
 	if r.version == 0 && err == nil {
-		r.version = c.cfg.source(r.datacenter, a.Service).Version
+		r.version = c.cfg.source(r.datacenter, a.Service).versionOf(&a)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -58,7 +58,7 @@ func (q *Servers) source(datacenter, service string) Source {
 		return s
 	}
 	if svc, own, _ := q.Views.Service(ctx, datacenter, service); svc != nil {
-		s.Version += svc.Index
+		s.Version, s.Index = s.Version+svc.Index, svc.Index
 		s.Current = s.Current && !own.Stale // svc.Index may miss changes until the new session has confirmed it
 	}
 	return s

@@ -29,7 +29,7 @@ func (c *Cache) rewatch(e *entry, ask authdns.PreparedQuery) {
 			asOf, after := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, service)
 			// If this process was suspended during the call, the reply may be much older than it seems. A stale view or a new
 			// session is a sign of that, so date the reply from the start of the call.
-			if after.Session != before.Session {
+			if after.Session != before.Session || after.versionOf(&a) != after.Version {
 				asOf, after.Version = began, 0
 			} else if !after.Current {
 				asOf = began

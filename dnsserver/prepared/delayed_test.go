@@ -1,0 +1,50 @@
+package prepared_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/prepared"
+	"consul.internal/model/catalog"
+	"consul.internal/model/query"
+)
+
+// TestDelayedReplyIsStale checks that the reply of a watch does not pass for current if the view has a later change (R3).
+func TestDelayedReplyIsStale(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var viewed atomic.Uint64
+		viewed.Store(1)
+		cfg := prepared.DefaultConfig()
+		cfg.Source = func(string, string) prepared.Source {
+			return prepared.Source{Current: true, Far: true, Version: viewed.Load(), Index: viewed.Load()}
+		}
+		replies := make(chan uint64, 1)
+		c := prepared.New(cfg, func(ctx context.Context, _ authdns.PreparedQuery, _ uint64) (prepared.Answer, error) {
+			select {
+			case index := <-replies:
+				result := authdns.Result{Service: "web", Instances: []*catalog.Instance{{Node: &catalog.Node{}, Service: &catalog.Service{}}}}
+				return prepared.Answer{Result: result, Index: index, Applied: query.Position{Index: index}, Lasts: true}, nil
+			case <-ctx.Done():
+				return prepared.Answer{}, ctx.Err()
+			}
+		})
+		defer c.Close()
+		arrives := func(index uint64, wantStale bool) {
+			t.Helper()
+			replies <- index
+			synctest.Wait()
+			if res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); err != nil || res.Stale != wantStale {
+				t.Errorf("after the reply of index %d, Execute returned Stale = %t and %v, want Stale = %t", index, res.Stale, err, wantStale)
+			}
+		}
+		arrives(1, false)
+		viewed.Store(3)
+		<-time.After(3 * time.Second)
+		arrives(2, true)
+		arrives(3, false)
+	})
+}
