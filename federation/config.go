@@ -119,6 +119,9 @@ const (
 	probeEvery = 500 * time.Millisecond
 	// relayTries is the maximum number of relays that a call tries per round.
 	relayTries = 3
+	// shortestTry is the least time that a forwarded call gives a remote server. The shares of several hops can leave less than a
+	// narrow path needs while it carries a paced transfer.
+	shortestTry = 600 * time.Millisecond
 	// relayShare is the fraction of a forwarded call's remaining time allotted to each server. It
 	// leaves enough time to try a second server.
 	relayShare = 0.4

@@ -86,7 +86,7 @@ func (r *Router) forwardRemote(ctx context.Context, dc, method string, in, out a
 		zap.String("datacenter", dc), zap.Int("hop", remote.Hop(ctx)))
 	t := newTask(r.deps.Contract[method], method, in, out, r.cfg.HoldTimeout)
 	t.remote = true
-	if at, ok := ctx.Deadline(); ok && !t.blocking {
+	if at, latest, ok := deadline.Of(ctx); ok && !t.blocking {
 		each, all := relayShare, 2*relayShare
 		if r.continuesChain(dc, remote.Hop(ctx)) {
 			each, all = chainShare, chainShare
@@ -95,6 +95,10 @@ func (r *Router) forwardRemote(ctx context.Context, dc, method string, in, out a
 		shared, cancel := deadline.WithShare(ctx, all)
 		defer cancel()
 		ctx = shared
+		if missing := min(shortestTry-t.bound, latest.Sub(at)); missing > 0 && t.idempotent {
+			t.bound, t.longest = t.bound+missing, t.longest+missing
+			deadline.Prolong(ctx, missing)
+		}
 	}
 	err := r.callRemote(ctx, dc, t, remote.Hop(ctx))
 	if (remote.Lost(err) && errors.Is(err, fault.Unavailable)) || errors.Is(err, fault.NotLeader) {

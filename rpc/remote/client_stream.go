@@ -35,7 +35,7 @@ func (s *clientStream) Send(v any) error {
 }
 
 func (s *clientStream) Recv(into any) error {
-	rep := &incomingMessage{body: into}
+	rep := &incomingMessage{body: into, from: s.conn}
 	err := receiveWhole(s.stream, rep)
 	if err == nil && rep.err == nil {
 		return nil

@@ -45,6 +45,7 @@ type incomingMessage struct {
 
 	notice     func(grace time.Duration) // takes the notices before the reply; nil if the call expects none
 	pieces     []byte                    // what has arrived of a large message
+	from       *Conn                     // is told of each piece; nil at a server
 	incomplete bool                      // see receiveWhole
 }
 

@@ -31,7 +31,8 @@ type Conn struct {
 	life    context.Context // context for pings; canceled when the Conn is closed
 	wg      sync.WaitGroup  // tracks running liveness checks and the closing of replaced channels
 
-	paced atomic.Pointer[pace.Conn] // the last connection, if it was paced
+	paced     atomic.Pointer[pace.Conn] // the last connection, if it was paced
+	lastPiece atomic.Pointer[time.Time] // when a piece of a large message was last sent or received
 
 	mu      sync.Mutex
 	channel *grpc.ClientConn
@@ -121,7 +122,7 @@ func (c *Conn) Addr() string { return c.cfg.Addr }
 func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
 	channel := c.begin(method != pingMethod)
 	defer c.end()
-	req, rep := &outgoingMessage{body: in}, &incomingMessage{body: out, call: ctx, read: rpc.ReadOf(in) != nil}
+	req, rep := &outgoingMessage{body: in}, &incomingMessage{body: out, from: c, call: ctx, read: rpc.ReadOf(in) != nil}
 	err := c.awaitConnection(ctx, channel)
 	began := time.Now()
 	if err == nil {

@@ -48,7 +48,7 @@ var errSlowDial = errors.New("it has not accepted a connection in time")
 // has taken too long for that path. The attempt goes on, because the estimate may be wrong.
 func (c *Conn) awaitConnection(ctx context.Context, channel *grpc.ClientConn) error {
 	for c.cfg.Trip != nil {
-		slack := c.cfg.Trip.Slack()
+		slack := c.slack()
 		deadline.Prolong(ctx, slack)
 		state := channel.GetState()
 		if state == connectivity.Idle {

@@ -54,7 +54,7 @@ func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string
 	}
 	wire := ctx
 	if movable {
-		slack := c.cfg.Trip.Slack()
+		slack := c.slack()
 		timeout := max(time.Until(at)-slack, time.Until(at)/4) // the slack is for the path, but dialing may have used some of it
 		wire = untilLatest{metadata.AppendToOutgoingContext(ctx, timeoutHeader, strconv.FormatInt(timeout.Microseconds(), 10)), latest}
 		rep.notice = func(grace time.Duration) { deadline.Prolong(ctx, slack+min(grace, deadline.Unlimited)) }

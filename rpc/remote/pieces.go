@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
@@ -20,6 +21,9 @@ const (
 	lastPieceMark = 0xfe
 )
 
+// behindPieces is how long a small message may wait behind the pieces that are in flight on a narrow path.
+const behindPieces = time.Second
+
 // messageStream is what grpc.ClientStream and grpc.ServerStream have in common.
 type messageStream interface {
 	Context() context.Context
@@ -32,8 +36,8 @@ func needsPieces(encoded []byte) bool {
 	return len(encoded) >= large && len(encoded) <= codec.MaxMessage
 }
 
-// sendPaced sends msg on a paced connection.
-func (c grpcCodec) sendPaced(s messageStream, msg *outgoingMessage) error {
+// sendPaced sends msg on a paced connection, and calls progress for each piece.
+func (c grpcCodec) sendPaced(s messageStream, msg *outgoingMessage, progress func()) error {
 	if c.encode(msg) != nil || !needsPieces(msg.encoded) {
 		return s.SendMsg(msg)
 	}
@@ -41,6 +45,7 @@ func (c grpcCodec) sendPaced(s messageStream, msg *outgoingMessage) error {
 	rest := msg.encoded
 	for msg.sent = true; len(rest) > pace.Piece; rest = rest[pace.Piece:] {
 		piece := &outgoingMessage{encoded: slices.Concat([]byte{pieceMark}, rest[:pace.Piece]), written: make(signalingPool)}
+		progress()
 		if err := s.SendMsg(piece); err != nil {
 			return err
 		}
@@ -61,7 +66,9 @@ func (p signalingPool) Put(*[]byte)          { close(p) }
 // receiveWhole reads the next message of s, with all its pieces and the notices before it.
 func receiveWhole(s messageStream, into *incomingMessage) (err error) {
 	for into.incomplete = true; into.incomplete && err == nil; {
-		err = s.RecvMsg(into)
+		if err = s.RecvMsg(into); len(into.pieces) > 0 && into.from != nil {
+			into.from.notePiece()
+		}
 	}
 	return err
 }
@@ -86,7 +93,7 @@ type pacedServerStream struct {
 }
 
 func (s pacedServerStream) SendMsg(m any) error {
-	return s.codec.sendPaced(s.ServerStream, m.(*outgoingMessage))
+	return s.codec.sendPaced(s.ServerStream, m.(*outgoingMessage), func() {})
 }
 
 // send sends msg on a stream of c.
@@ -94,5 +101,15 @@ func (c *Conn) send(s grpc.ClientStream, msg *outgoingMessage) error {
 	if c.paced.Load() == nil {
 		return s.SendMsg(msg)
 	}
-	return c.codec.sendPaced(s, msg)
+	return c.codec.sendPaced(s, msg, c.notePiece)
+}
+
+func (c *Conn) notePiece() { c.lastPiece.Store(new(time.Now())) }
+
+// slack returns the time that a call needs beyond the limits for a near server on an idle path.
+func (c *Conn) slack() time.Duration {
+	if at := c.lastPiece.Load(); at != nil && time.Since(*at) < behindPieces {
+		return c.cfg.Trip.Slack() + behindPieces
+	}
+	return c.cfg.Trip.Slack()
 }

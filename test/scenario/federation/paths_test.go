@@ -1,6 +1,7 @@
 package federation_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -91,7 +92,9 @@ func TestLargeValueCrossesNarrowPath(t *testing.T) {
 					var writes sync.WaitGroup
 					for i := 0; len(result) == 0; i++ {
 						writes.Go(func() {
-							if err := timed(n, "PUT /v1/kv/small?dc="+tt.to+" x", "true", 1500*time.Millisecond); err != nil {
+							const limit = 1500 * time.Millisecond
+							if err := errors.Join(timed(n, "PUT /v1/kv/small?dc="+tt.to+" x", "true", limit),
+								timed(n, "GET /v1/kv/small?raw&dc="+tt.to, "x", limit)); err != nil {
 								t.Error(err)
 							}
 						})
