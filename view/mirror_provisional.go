@@ -38,8 +38,14 @@ func (t *entryTable) isProvisional(e *entry) bool {
 	return is
 }
 
-// followCopy passes the full copy's changes on to the provisional entries, or suspends these if the copy is not current.
+// followCopy passes the full copy's changes on to the provisional entries, or suspends these if the copy is not current. It also
+// answers the pending entries that the copy has gained, because the name index lists them before their subscriptions answer.
 func (t *entryTable) followCopy() {
+	for e := range t.pending {
+		if e.subscribed.Load() {
+			t.answerFromCopy(e)
+		}
+	}
 	for e := range t.provisional {
 		switch {
 		case t.full.state != FullCurrent:

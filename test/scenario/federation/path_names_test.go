@@ -247,3 +247,34 @@ func TestNamesOnFarPath(t *testing.T) {
 		})
 	}
 }
+
+// TestNameComesAndGoesOnFarPath checks that agents which keep asking for a far name always get an answer (R3).
+func TestNameComesAndGoesOnFarPath(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
+		s := lab.NewLinks(t, "1s1 2s1 2c1", nil)
+		s.Path("1", "2", lab.Path{RoundTrip: lab.Far().RoundTrip})
+		s.Launch()
+		s.Eventually(time.Minute, "the copy", haveCopies(s, 1), s.Answers("2c1", webOfDC1, "NXDOMAIN"))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		const rounds, longest = 20, 3 * time.Second
+		end := time.Now().Add(rounds * longest)
+		for i, key := range []string{"2c1", "2c1", "2s1"} {
+			wg.Go(func() {
+				for ; time.Now().Before(end); time.Sleep(time.Duration(130+i*310) * time.Millisecond) {
+					if _, _, err := s.Nodes[key].Views.Service(t.Context(), "dc1", "web"); err != nil {
+						t.Errorf("%s at %v before the end: %v", key, time.Until(end), err)
+					}
+				}
+			})
+		}
+		for i := range rounds {
+			registerInDC1(s, "web", 0, "v1")
+			time.Sleep(longest / 3)
+			gone := &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "host-0"}}
+			_, err := rpc.Call(t.Context(), s.Nodes["1s1"].Caller, rpc.CatalogDeregister, gone)
+			s.Must(err)
+			time.Sleep(longest*2/3 - time.Duration(i)*70*time.Millisecond)
+		}
+	})
+}
