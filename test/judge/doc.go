@@ -27,6 +27,8 @@
 // Four episodes change addresses and roles (G6). Servers exchange their addresses (exchanges.go). Empty servers wait beside a survivor
 // (replacements.go). A client agent restarts in another datacenter, and a server restarts as a client agent (conversions.go).
 //
+// A third of the plans with several datacenters give one of them a far or a narrow uplink, and begin with calls across it (paths.go).
+//
 // Some writers rename objects and move nodes under running drains (renames.go). Two programs in each datacenter contend for a lock
 // (locks.go, locks_check.go), and others race for a key or block on a prefix (keys.go). The states of a datacenter's servers are compared
 // with each other and with a snapshot (states.go).

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 
 	"consul.internal/test/judge/model"
-	"consul.internal/test/memnet"
 )
 
 // undo ends a fault. A function that causes a fault returns nil if its machines are in use by another one.
@@ -150,14 +149,16 @@ func (w *world) countCuts(cuts []cut, delta int) {
 	})
 }
 
-// wire gives the way between two machines its delay and its cuts. The caller holds w.mu.
+// wire gives the way between two machines its path and its cuts. The caller holds w.mu.
 func (w *world) wire(from, to *machine) {
 	if from == to {
 		return
 	}
+	rule := w.paths[from.DC][to.DC]
+	rule.Cut = w.cuts[cut{from, to, allPorts}] > 0
 	for _, a := range from.addresses() {
 		for _, b := range to.addresses() {
-			w.net.SetRule(a, b, memnet.Rule{Delay: w.delays[from.DC][to.DC], Cut: w.cuts[cut{from, to, allPorts}] > 0})
+			w.net.SetRule(a, b, rule)
 			for _, port := range []uint16{serverPort, lanPort, wanPort} {
 				if w.cuts[cut{from, to, port}] > 0 {
 					w.net.CutPort(a, b, port)

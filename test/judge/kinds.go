@@ -238,7 +238,7 @@ func fitsEpisode(s Step) bool {
 }
 
 func allKinds() []kind {
-	return slices.Concat(kinds(), lifeKinds(), enrolmentKinds(), stillnessKinds())
+	return slices.Concat(kinds(), lifeKinds(), enrolmentKinds(), stillnessKinds(), pathKinds())
 }
 
 func kindNamed(name string) (kind, bool) {

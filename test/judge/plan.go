@@ -32,6 +32,8 @@ type Layout struct {
 	Servers    []int              // for each datacenter, one or three
 	Linked     []model.Datacenter `json:",omitempty"` // those that only dial out, to the servers of Hub
 	Hub        model.Datacenter   `json:",omitempty"`
+	Far        []model.Datacenter `json:",omitempty"` // the one that is 700 ms away from the others, with 2 % loss
+	Narrow     []model.Datacenter `json:",omitempty"` // or the one whose uplink has 512 kbit/s
 	TLS        bool               `json:",omitempty"` // links need it
 	Encrypted  bool               `json:",omitempty"` // gossip has a key
 	Replicates bool               `json:",omitempty"` // the files enable the replication of tokens
@@ -122,6 +124,7 @@ func Draw(seed uint64, rounds int) Plan {
 		p.Rounds = append(p.Rounds, round)
 	}
 	p.provokeAlarms()
+	p.drawUplink()
 	return p
 }
 

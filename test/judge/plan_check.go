@@ -55,6 +55,8 @@ func (l *Layout) check() error {
 		return fmt.Errorf("the layout's Enrolled needs TLS and Replicates, and replaces Encrypted")
 	case l.Enrolled && (len(l.Zoneless) > 0 || l.Hub != dc1):
 		return fmt.Errorf("the layout's Enrolled rules out Zoneless, and needs the Hub 0")
+	case hasUplink(l) && (len(l.remote()) > 1 || !several(l) || unknown(l.remote()[0]) || l.isTransit(l.remote()[0])):
+		return fmt.Errorf("the layout may have one of several datacenters in Far or Narrow, but not a Hub between two others")
 	case l.Upgraded && !l.Compacted:
 		return fmt.Errorf("the layout's Upgraded needs Compacted")
 	case l.Steered && !l.Asked:

@@ -46,6 +46,7 @@ func DrawShort(seed uint64) Plan {
 		p.Rounds = append(p.Rounds, Round{Focus: focus, Steps: steps})
 	}
 	p.provokeAlarms()
+	p.drawUplink()
 	return p
 }
 

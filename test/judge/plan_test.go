@@ -67,7 +67,7 @@ func TestShortPlansReachRareEvents(t *testing.T) {
 	reached := map[string]bool{}
 	for seed := range uint64(500) {
 		p := DrawShort(seed)
-		if err := p.check(); err != nil || len(p.Rounds) > 3 {
+		if err := p.check(); err != nil || len(p.Rounds) > 4 {
 			t.Fatalf("%v: %s", err, p)
 		}
 		for _, round := range p.Rounds {
@@ -91,6 +91,7 @@ func TestWrongPlansAreRefused(t *testing.T) {
 		"needs TLS":            func(p *Plan) { p.Layout.Linked = []model.Datacenter{1} },
 		"Steered needs":        func(p *Plan) { p.Layout.Steered = true },
 		"Enrolled needs":       func(p *Plan) { p.Layout.Enrolled = true },
+		"in Far or Narrow":     func(p *Plan) { p.Layout.Far = []model.Datacenter{0, 1} },
 		"no Rounds":            func(p *Plan) { p.Rounds = nil },
 		"a Focus from 0 to 1":  func(p *Plan) { p.Rounds[0].Focus = -1 },
 		`unknown step "relod"`: func(p *Plan) { p.Rounds[0].Steps[0].Kind = "relod" },

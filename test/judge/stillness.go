@@ -123,6 +123,9 @@ func (w *world) agentLog(m *machine) *zap.Logger {
 		if e.Level < zap.WarnLevel {
 			return nil
 		}
+		if strings.HasPrefix(e.Message, lostLine) {
+			w.losses.Add(1)
+		}
 		for _, a := range alarms() {
 			if a.line != "" && strings.Contains(e.Message, a.line) {
 				w.noteAlarm(m, a)

@@ -39,7 +39,7 @@ type world struct {
 	log       *zap.Logger
 	machines  []*machine // those of the layout, with the spare ones; see active
 	beside    []*machine // see asides.go
-	delays    [model.Datacenters][model.Datacenters]time.Duration
+	paths     [model.Datacenters][model.Datacenters]memnet.Rule
 	upstreams []*nameServer // the recursor comes first
 	backups   [model.Datacenters][]byte
 	images    []image
@@ -63,6 +63,7 @@ type world struct {
 	paused   atomic.Bool   // the workload changes nothing
 	wide     atomic.Bool   // policies and drains may affect all services, so only steered names are asked for
 	newNames atomic.Int64  // number of the newest service of newService
+	losses   atomic.Int64  // how often an agent has declared a datacenter lost
 	powerAt  atomic.Int64  // the end of the last time in which all machines were off
 	timeOff  time.Duration // the sum of those times
 	watchers sync.WaitGroup
@@ -213,9 +214,10 @@ func (w *world) connect() {
 	w.random.Shuffle(len(places), func(i, j int) { places[i], places[j] = places[j], places[i] })
 	for a := range places {
 		for b := range places {
-			w.delays[a][b] = max(milliseconds(places[a]-places[b]).Abs(), lanDelay)
+			w.paths[a][b].Delay = max(milliseconds(places[a]-places[b]).Abs(), lanDelay)
 		}
 	}
+	w.shapeUplink()
 	w.net.SetDefault(memnet.Rule{Delay: lanDelay})
 	for _, m := range w.machines {
 		w.plugIn(m)

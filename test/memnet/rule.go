@@ -157,6 +157,11 @@ type Counters struct {
 	StreamBytes int64
 }
 
+// WireBytes returns the bytes of the packets and segments with their headers.
+func (c Counters) WireBytes() int64 {
+	return c.PacketBytes + c.StreamBytes + int64(c.Packets*packetHeaders+c.Segments*segmentHeaders)
+}
+
 func (c *Counters) add(o Counters) {
 	c.Packets += o.Packets
 	c.PacketsLost += o.PacketsLost

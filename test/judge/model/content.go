@@ -119,7 +119,9 @@ func (t *trial) age(x *target, got addrs) *Violation {
 	case x.settled:
 		return t.wrong(R3, "old instances, although a current server can be reached", x.DC.String())
 	}
-	older := func(shown time.Duration, ok bool) bool { return ok && !x.history.some(shown-fresh, t.Done, same(got)) }
+	older := func(shown time.Duration, ok bool) bool {
+		return ok && !x.history.some(shown-x.fresh, t.Done, same(got))
+	}
 	last, ok := t.memory.shown[x.Target]
 	if older(last, ok) && !t.exempt(OneQueryResult, t.memory.displaced[x.Target]) && !t.exempt(UnsavedName, !older(t.kept(x))) {
 		return t.wrong(R3, "instances that are older than those of an earlier answer", x.DC.String())
@@ -149,8 +151,8 @@ func (t *trial) lost(x *target) *Violation {
 // outlived reports whether the agent answered from a when b had long been unreachable, as it still is.
 func (t *trial) outlived(a, b *target) bool {
 	shown, ok := t.memory.shown[a.Target]
-	return ok && !a.forgotten && !a.history.some(shown-fresh, t.Done, empty) && t.self.starts.at(t.Done).from < shown &&
-		holds(t.self.reach[b.DC], unreachable, shown-surely, t.Done)
+	return ok && !a.forgotten && !a.history.some(shown-a.fresh, t.Done, empty) && t.self.starts.at(t.Done).from < shown &&
+		holds(t.self.reach[b.DC], unreachable, shown-surely-t.delay(b), t.Done)
 }
 
 // passedOver checks that each target may be left out: it is empty, lost or unknown.
@@ -168,7 +170,7 @@ func (t *trial) passedOver(skipped []*target) *Violation {
 // knows reports whether the agent certainly has instances of x, current or last known ones.
 func (t *trial) knows(x *target) bool {
 	shown, ok := t.memory.shown[x.Target]
-	return x.settled || (ok && !t.Name.Query && t.undisturbed(shown))
+	return x.settled || x.lags || (ok && !t.Name.Query && t.undisturbed(shown))
 }
 
 // undisturbed reports whether the agent has been running with a valid token since a time.

@@ -20,6 +20,8 @@ const (
 	R5 Rule = "R5" // alive is alive
 	R6 Rule = "R6" // unsteered is unchanged
 
+	G18 Rule = "G18" // few answers are stale on a far or narrow path
+
 	Shares Rule = "shares" // a steered name follows its policy and the drains
 	Sticky Rule = "sticky" // a client keeps its instance
 )
@@ -63,6 +65,7 @@ func Judge(r *Record) *Verdict {
 	v := &Verdict{Judged: map[Rule]int{}, Exempted: map[Exemption]int{}, judge: j}
 	for i := range r.Answers {
 		t, wrong := j.try(&r.Answers[i])
+		t.countLag()
 		for _, rule := range t.applied {
 			v.Judged[rule]++
 		}
@@ -75,6 +78,9 @@ func Judge(r *Record) *Verdict {
 			}
 		}
 		t.remember(wrong == nil)
+	}
+	if wrong := j.tally.violation(); wrong != nil {
+		v.Violations = append(v.Violations, *wrong)
 	}
 	return v
 }
@@ -120,7 +126,8 @@ type judge struct {
 	agreed   map[peers]*Answer
 	reorders map[peers]*Answer          // the first answer after a new order of the datacenters
 	wanted   map[interest]time.Duration // time of the first query
-	steps    int                        // calls of step so far
+	tally    tally
+	steps    int // calls of step so far
 }
 
 // collectEvery is the number of steps between two calls of Record.Collect.

@@ -30,9 +30,9 @@ func (t *trial) liveness() *Violation {
 		}
 		t.apply(R5)
 		c, answered := &t.agents[a], slices.Contains(t.Addrs, agent.Presence)
-		contrary, since, what := alive, t.Asked-fresh-reviveLimit, "an agent that answers a server is missing"
+		contrary, since, what := alive, t.Asked-x.fresh-reviveLimit, "an agent that answers a server is missing"
 		if answered {
-			contrary, since, what = dead, t.Asked-fresh-buryLimit, "a dead agent is answered"
+			contrary, since, what = dead, t.Asked-x.fresh-buryLimit, "a dead agent is answered"
 		}
 		switch {
 		case holds(c.presence, contrary, since, t.Done):

@@ -30,7 +30,7 @@ func (c *circumstances) mayBeLost(dc Datacenter, at time.Duration) bool {
 	}
 	end := min(at, run.to)
 	for _, calm := range c.setbacks[dc].between(run.from, end) {
-		if min(calm.to, end)-max(run.from+catchUp, calm.from+fresh+staleLimit) > needed {
+		if min(calm.to, end)-max(run.from+catchUp, calm.from+fresh+staleLimit) > needed+c.uplinks[dc].lateness() {
 			return false
 		}
 	}
@@ -45,7 +45,7 @@ func (c *circumstances) mustBeLost(own, dc Datacenter, at time.Duration) bool {
 	started := max(c.starts.at(at).from, c.forgotten[dc].at(at).from) // a datacenter that is joined again is new
 	// The search goes back over the outages for as long as the names cannot have been current for
 	// backAfter between two of them. An outage of less than fresh may have gone unnoticed.
-	staleAt := at
+	staleAt, delay := at, c.uplinks[dc].Delay
 	for sp := range c.reach[dc].before(at) {
 		if staleAt-sp.to >= backAfter-verdictSlack || sp.to <= started {
 			return false
@@ -53,12 +53,12 @@ func (c *circumstances) mustBeLost(own, dc Datacenter, at time.Duration) bool {
 		from := max(sp.from, started)
 		switch {
 		case sp.value != unreachable:
-		case sp.to-from >= surely && holds(c.reach[own], reachable, sp.to-surely, sp.to):
+		case sp.to-from >= surely+delay && holds(c.reach[own], reachable, sp.to-surely, sp.to):
 			// After a start, a datacenter counts as soon as it is current. The record may show its election only in the next scene.
 			waits := holds(c.reach[dc], unreachable, sp.to, at+sceneGap) || c.lastSettled(dc, sp.from) > started
 			return waits && holds(c.hasServers, true, sp.to, at)
-		case sp.to-from > fresh+verdictSlack:
-			staleAt = from + fresh
+		case sp.to-from > fresh+delay+verdictSlack:
+			staleAt = from + fresh + delay
 		}
 	}
 	return false

@@ -72,7 +72,7 @@ func (o outcome) permitsPortWeights(weights map[netip.Addr]int, shares map[netip
 func (t *trial) listing() *Violation {
 	t.apply(R3)
 	for _, x := range t.targets {
-		known := t.mayBeOld(x) && x.history.some(x.heard-fresh, t.Done, notEmpty)
+		known := t.mayBeOld(x) && x.history.some(x.heard-x.fresh, t.Done, notEmpty)
 		if known || t.current(x, notEmpty) || x.Service == PresenceService {
 			if len(t.targets) == 1 {
 				t.source = x

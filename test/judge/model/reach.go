@@ -45,6 +45,7 @@ type circumstances struct {
 	hung       series[bool] // the agent is frozen, and its machine runs
 	node       series[string]
 	server     bool
+	uplinks    [Datacenters]Uplink // the limits of the path to each datacenter
 	starts     series[int]
 	resets     series[int]
 	blank      series[int] // counts the starts without a list of datacenters: the first, on another disk, and after a leave
@@ -74,6 +75,7 @@ func survey(r *Record) []circumstances {
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
 			c.refused[dc], c.reachExcuses[dc] = newSeries[bool](), newSeries[excuses]()
+			c.uplinks[dc] = r.uplink(r.Agents[a].DC, dc)
 		}
 	}
 	links := make([][Datacenters][]link, len(r.Agents))
@@ -359,6 +361,7 @@ func (n network) presence(agent int) presence {
 // settled reports whether the agent's names of a datacenter must be current from from to to (R3). After
 // a setback they become stale within fresh, and may stay so for staleLimit.
 func (c *circumstances) settled(dc Datacenter, from, to time.Duration) bool {
+	from -= c.uplinks[dc].lateness()
 	return holds(c.reach[dc], reachable, from-catchUp, to) && c.setbacks[dc].at(to).from < from-fresh-staleLimit
 }
 

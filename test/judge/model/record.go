@@ -21,6 +21,7 @@ type Record struct {
 	// Linked has the datacenters that only dial out, to the servers of Hub.
 	Linked   [Datacenters]bool
 	Hub      Datacenter
+	Uplinks  [Datacenters]Uplink
 	Catalogs [Datacenters][]Catalog
 	Steering [Datacenters][]Steering
 	Scenes   []Scene

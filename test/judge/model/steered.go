@@ -179,7 +179,7 @@ func (t *trial) play(s *scenarios) (out outcome, used []Rule, possible bool) {
 			d.used = append(d.used, maxStaleRule)
 		}
 		if x == first && !k.unknown && t.deniesFirmly(x) {
-			possible = t.states(of).some(t.Asked-fresh, t.Done, k.equal)
+			possible = t.states(of).some(t.Asked-x.fresh, t.Done, k.equal)
 		}
 		seen[of] = k
 		return k
@@ -222,7 +222,7 @@ func (t *trial) variants(x *target, d *division, states []knowledge) (all []know
 	if limit := d.maxStale; limit > 0 && !x.settled {
 		tooOld := knowledge{unknown: true, tooOld: true}
 		switch {
-		case t.Done-x.heard+fresh > limit:
+		case t.Done-x.heard+x.fresh > limit:
 		case !holds(t.self.asleep, false, x.heard, t.Done):
 			tooOld.exemption = Suspend
 		case t.self.starts.at(t.Done).from > x.heard: // a server cannot tell the age of its log, and a saved name is as old as its last write
@@ -231,7 +231,7 @@ func (t *trial) variants(x *target, d *division, states []knowledge) (all []know
 			return t.verdicts(x, d, states)
 		}
 		all = append(all, tooOld)
-		if since := t.Asked - limit - transit; !x.forgotten && holds(t.self.reach[x.DC], unreachable, since, t.Done+sceneGap) {
+		if since := t.Asked - limit - transit - t.delay(x); !x.forgotten && holds(t.self.reach[x.DC], unreachable, since, t.Done+sceneGap) {
 			if t.repairs.at(t.Done).from < since {
 				return all
 			}
@@ -310,10 +310,10 @@ func (t *trial) options(x *target) []knowledge {
 	if !t.undisturbed(shown) { // G2 keeps the healthy instances over a restart. Without any, not knowing is SERVFAIL (R1)
 		healthy := func(m Member) bool { return m.Health == Passing && cmp.Or(x.Tag, m.Tag) == m.Tag }
 		shown, known = t.kept(x)
-		known = known && !states.some(shown-fresh, t.Done, func(s service) bool { return !slices.ContainsFunc(s.members, healthy) })
+		known = known && !states.some(shown-x.fresh, t.Done, func(s service) bool { return !slices.ContainsFunc(s.members, healthy) })
 	}
 	known = known && holds(t.self.accepted, true, shown-catchUp, t.Done) && holds(t.self.forgotten[x.DC], false, shown-catchUp, t.Done) &&
-		!states.some(shown-fresh, t.Done, func(s service) bool { return len(s.members) == 0 })
+		!states.some(shown-x.fresh, t.Done, func(s service) bool { return len(s.members) == 0 })
 	if known && t.undisturbed(shown) { // the agent has followed the target since, for as long as it could
 		x.heard = max(x.heard, shown, t.self.lastSettled(x.DC, min(t.Asked, shown+followLimit)))
 	}
@@ -322,16 +322,16 @@ func (t *trial) options(x *target) []knowledge {
 	if (notEmpty(part) && !t.Stale) || (x != t.targets[0] && t.deniesFirmly(x)) {
 		since = t.Asked
 	}
-	if !x.settled && !known {
+	if !x.settled && !x.lags && !known {
 		x.options = append(x.options, knowledge{unknown: true})
-	} else if !x.settled && t.lostRights(shown) {
+	} else if !x.settled && !x.lags && t.lostRights(shown) {
 		x.options = append(x.options, knowledge{unknown: true, exemption: ReaderUnchecked})
 	}
 	if x.absent || (x.forgotten && (t.Stale || notEmpty(t.Addrs))) {
 		x.options = append(x.options, knowledge{exemption: DatacenterGone})
 	}
 	if !x.gone {
-		for _, sp := range slices.Backward(states.between(since-fresh, t.Done)) {
+		for _, sp := range slices.Backward(states.between(since-x.fresh, t.Done)) {
 			if x.settled || includes(sp.value.members, part) {
 				x.options = append(x.options, knowledge{service: sp.value})
 			}

@@ -47,6 +47,7 @@ type memory struct {
 	// displaced has the targets whose last result of a prepared query was replaced by that of another target.
 	displaced map[Target]bool
 	draw      draw
+	spell     spell
 	// replied is the last answer other than an error. missed is a failed first lookup, until the second one.
 	replied, missed *Answer
 }
@@ -63,6 +64,10 @@ type target struct {
 	history series[addrs]
 	// settled reports that the agent must have the current instances.
 	settled bool
+	// lags reports that it is not settled only because of lagsBriefly.
+	lags bool
+	// fresh is the greatest age of its instances in an answer without the stale mark.
+	fresh time.Duration
 	// mayBeLost and mustBeLost bound the verdict of R2.
 	mayBeLost, mustBeLost bool
 	// forgotten reports that the agent may have dropped the datacenter's names since it last heard of them. absent reports that it may
@@ -136,6 +141,10 @@ func (t *trial) examine(of Target) *target {
 	}
 	if shown, ok := t.memory.shown[of]; ok && x.settled && t.exempt(TokenFetch, t.mayAwaitToken(shown)) {
 		x.settled, x.heard = false, shown
+	}
+	x.fresh = fresh + t.delay(x)
+	if x.settled && t.lagsBriefly(x) {
+		x.settled, x.lags, x.heard = false, true, t.Asked-staleLimit
 	}
 	if x.settled {
 		x.heard = t.Asked
@@ -225,12 +234,12 @@ func (t *trial) mayBeOld(x *target) bool { return !x.settled && t.Stale }
 
 // current reports whether the target's addresses had a property within the last two seconds.
 func (t *trial) current(x *target, is func(addrs) bool) bool {
-	return x.history.some(t.Asked-fresh, t.Done, is)
+	return x.history.some(t.Asked-x.fresh, t.Done, is)
 }
 
 // mayBeEmpty reports whether the agent may know x to have no instances.
 func (t *trial) mayBeEmpty(x *target) bool {
-	return x.history.some(x.heard-fresh, t.Done, empty) || t.exempt(DatacenterGone, x.forgotten)
+	return x.history.some(x.heard-x.fresh, t.Done, empty) || t.exempt(DatacenterGone, x.forgotten)
 }
 
 // available reports whether the agent must know that x counts and has instances.
