@@ -38,6 +38,16 @@ func hasUplink(l *Layout) bool { return len(l.remote()) > 0 }
 // not cover.
 func (l *Layout) isTransit(dc model.Datacenter) bool { return linked(l) && three(l) && dc == l.Hub }
 
+// isFarQuery reports whether a name is a prepared query that is executed across the far path. Its first lookup breaks R3, because one
+// round trip exceeds the deadline of G1. The open plan far-prepared-query shows that. Drawn plans do not ask for such names, since each
+// would end at this one failure.
+func (l *Layout) isFarQuery(own model.Datacenter, name *model.Name) bool {
+	if !name.Query || len(name.Targets) == 0 || name.Targets[0].DC == own {
+		return false
+	}
+	return slices.Contains(l.Far, own) || slices.Contains(l.Far, name.Targets[0].DC)
+}
+
 // pathKinds lists the episode with which a plan with an uplink begins.
 func pathKinds() []kind { return []kind{{pathUsed, episode, 1, hasUplink, whole((*world).usePath)}} }
 

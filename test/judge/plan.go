@@ -34,6 +34,7 @@ type Layout struct {
 	Hub        model.Datacenter   `json:",omitempty"`
 	Far        []model.Datacenter `json:",omitempty"` // the one that is 700 ms away from the others, with 2 % loss
 	Narrow     []model.Datacenter `json:",omitempty"` // or the one whose uplink has 512 kbit/s
+	FarQueries bool               `json:",omitempty"` // prepared queries are asked across the far path; see isFarQuery
 	TLS        bool               `json:",omitempty"` // links need it
 	Encrypted  bool               `json:",omitempty"` // gossip has a key
 	Replicates bool               `json:",omitempty"` // the files enable the replication of tokens
