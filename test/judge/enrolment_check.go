@@ -221,7 +221,7 @@ func (w *world) credentialsWork(m *machine, dc model.Datacenter, want bool) erro
 		if err != nil {
 			return err
 		}
-		wait := time.Second // for a refusal from another datacenter
+		wait := time.Second + 2*w.layout.farRoundTrip() // for the handshake and a refusal from another datacenter
 		if want {
 			wait = 100 * lanDelay
 		}

@@ -34,6 +34,14 @@ func (l *Layout) remote() []model.Datacenter { return slices.Concat(l.Far, l.Nar
 
 func hasUplink(l *Layout) bool { return len(l.remote()) > 0 }
 
+// farRoundTrip returns the round trip of the far uplink, or 0 if there is none.
+func (l *Layout) farRoundTrip() time.Duration {
+	if len(l.Far) == 0 {
+		return 0
+	}
+	return lab.Far().RoundTrip
+}
+
 // isTransit reports whether links lead through a datacenter. Calls between two others would cross its uplink twice, which G18 does
 // not cover.
 func (l *Layout) isTransit(dc model.Datacenter) bool { return linked(l) && three(l) && dc == l.Hub }
@@ -62,7 +70,12 @@ func (p *Plan) drawUplink() {
 	if l.isTransit(dc) {
 		dc = pick(r, l.Linked)
 	}
-	*pick(r, []*[]model.Datacenter{&l.Far, &l.Narrow}) = []model.Datacenter{dc}
+	// The askers and their changes take half of a narrow line between two datacenters, and all of it among three.
+	if overloads := l.Asked && three(l); r.IntN(2) == 0 || overloads {
+		l.Far = []model.Datacenter{dc}
+	} else {
+		l.Narrow = []model.Datacenter{dc}
+	}
 	p.Rounds = slices.Insert(p.Rounds, 0, Round{Focus: dc, Steps: []Step{{Kind: pathUsed, Seed: r.Uint32()}}})
 }
 
