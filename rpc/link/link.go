@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/libp2p/go-yamux/v5"
 
+	"consul.internal/internal/roundtrip"
 	"consul.internal/internal/sleep"
 )
 
@@ -80,6 +82,7 @@ func (l *Link) Open(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	roundtrip.Of(ctx).Guess(cmp.Or(l.session.RTT(), l.Age())) // opening takes no round trip; the first ping may still be on its way
 	return &stream{Stream: s, link: l}, nil
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/roundtrip"
 	"consul.internal/internal/tlsx"
 )
 
@@ -121,12 +120,10 @@ func (m *Mux) CheckSender(c net.Conn, datacenter string) (linked bool, err error
 func (m *Mux) dialRouted(ctx context.Context, datacenter, addr string, sendHandshake func(net.Conn) error) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.HandshakeTimeout)
 	defer cancel()
-	began := time.Now()
 	c, err := m.deps.Route(ctx, datacenter, addr)
 	if c == nil || err != nil {
 		return nil, err
 	}
-	roundtrip.Of(ctx).Guess(time.Since(began))
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	if err = sendHandshake(c); !stop() {
 		err = context.Cause(ctx)

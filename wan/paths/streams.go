@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc/link"
 	"consul.internal/rpc/wire"
 )
@@ -52,8 +53,11 @@ func (p *Paths) Route(ctx context.Context, datacenter, addr string) (net.Conn, e
 		return nil, errNoPath
 	}
 	ways, _ := p.hops(m.gossip)
+	began := time.Now()
 	c, err := p.open(ctx, ways, header{Kind: kindServer, To: encode(m.gossip)})
-	if err != nil && len(ways) > 0 {
+	if err == nil {
+		roundtrip.Of(ctx).Guess(time.Since(began))
+	} else if len(ways) > 0 {
 		p.mu.Lock()
 		p.failed[m.gossip] = time.Now().Add(routePause)
 		p.mu.Unlock()
