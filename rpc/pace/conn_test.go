@@ -28,14 +28,19 @@ type path struct {
 func newPath(t *testing.T, roundTrip time.Duration, rate int) *path {
 	n := memnet.New(1)
 	t.Cleanup(n.Close)
-	for _, hosts := range [][2]string{{"10.0.0.1", "10.0.0.2"}, {"10.0.0.2", "10.0.0.1"}} {
-		n.Shape(hosts[0], hosts[1], memnet.Rule{Delay: roundTrip / 2, Line: &memnet.Line{Rate: rate, Queue: 2 * time.Second}})
-	}
 	l, err := n.Host("10.0.0.1").Listen(t.Context(), "10.0.0.1:1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &path{t, n, l}
+	p := &path{t, n, l}
+	p.shape(roundTrip, rate)
+	return p
+}
+
+func (p *path) shape(roundTrip time.Duration, rate int) {
+	for _, hosts := range [][2]string{{"10.0.0.1", "10.0.0.2"}, {"10.0.0.2", "10.0.0.1"}} {
+		p.net.Shape(hosts[0], hosts[1], memnet.Rule{Delay: roundTrip / 2, Line: &memnet.Line{Rate: rate, Queue: 2 * time.Second}})
+	}
 }
 
 func (p *path) connect() (a, b net.Conn) {
@@ -49,26 +54,33 @@ func (p *path) connect() (a, b net.Conn) {
 	return a, b
 }
 
-// transfer sends data from a to b, and closes both.
-func transfer(t *testing.T, a, b net.Conn, data []byte) {
+// connectPaced returns a function that sends data over one paced connection.
+func (p *path) connectPaced() (transfer func(data []byte)) {
+	rawA, rawB := p.connect()
+	a, b := pace.NewConn(rawA), pace.NewConn(rawB)
 	var wg sync.WaitGroup
 	wg.Go(func() { _, _ = io.Copy(io.Discard, a) })
-	wg.Go(func() {
-		if _, err := a.Write(data); err != nil {
-			t.Errorf("Write: %v", err)
+	p.t.Cleanup(func() {
+		if err := errors.Join(a.Close(), b.Close()); err != nil {
+			p.t.Error(err)
 		}
+		wg.Wait()
 	})
-	got := make([]byte, len(data))
-	if _, err := io.ReadFull(b, got); err != nil || !bytes.Equal(got, data) {
-		t.Errorf("ReadFull returned other data than was sent, and the error %v", err)
+	return func(data []byte) {
+		wg.Go(func() {
+			if _, err := a.Write(data); err != nil {
+				p.t.Errorf("Write: %v", err)
+			}
+		})
+		got := make([]byte, len(data))
+		if _, err := io.ReadFull(b, got); err != nil || !bytes.Equal(got, data) {
+			p.t.Errorf("ReadFull returned other data than was sent, and the error %v", err)
+		}
 	}
-	if err := errors.Join(a.Close(), b.Close()); err != nil {
-		t.Error(err)
-	}
-	wg.Wait()
 }
 
-// TestTransferLeavesRoom checks that a transfer uses the line, while bytes on another connection wait only briefly.
+// TestTransferLeavesRoom checks that a transfer uses the line, while bytes on another connection wait only briefly. The
+// connection has carried another transfer before, when the path was near and wide.
 func TestTransferLeavesRoom(t *testing.T) {
 	for name, tt := range map[string]struct {
 		roundTrip time.Duration
@@ -83,14 +95,17 @@ func TestTransferLeavesRoom(t *testing.T) {
 				const needed = 20 * time.Second
 				data := make([]byte, tt.rate/8*int(needed.Seconds()))
 				_, _ = rand.NewChaCha8([32]byte{}).Read(data)
-				p := newPath(t, tt.roundTrip, tt.rate)
-				a, b := p.connect()
+				p := newPath(t, 20*time.Millisecond, 100_000_000)
+				transfer := p.connectPaced()
+				transfer(make([]byte, 4<<20))
+				<-time.After(2 * time.Second)
+				p.shape(tt.roundTrip, tt.rate)
 				sender, receiver := p.connect()
 				began := time.Now()
 				room := max(300*time.Millisecond, tt.roundTrip) // the window's last doubling overshoots by up to a round trip
 				var wg sync.WaitGroup
 				wg.Go(func() {
-					transfer(t, pace.NewConn(a), pace.NewConn(b), data)
+					transfer(data)
 					if took := time.Since(began); took > needed*5/4 {
 						t.Errorf("the transfer took %v, and its bytes need %v", took, needed)
 					}

@@ -18,6 +18,9 @@ const (
 	maxQueueing = 100 * time.Millisecond
 	// marksPerWindow spaces the marks of a large window, whose echoes would otherwise cost as much CPU as the data.
 	marksPerWindow = 8
+	// unusedFor is how long a window keeps its size without being used. The path may have changed since, as when a backup line has
+	// taken over. TCP forgets its window for the same reason (RFC 2861).
+	unusedFor = time.Second
 )
 
 // Window limits the bytes in flight on a connection. The sender writes a mark every so many bytes, and measures the queueing delay
@@ -28,6 +31,7 @@ type Window struct {
 	unmarked int // bytes sent since the last mark
 	marks    []mark
 	fastest  time.Duration // the shortest round trip
+	used     time.Time     // when half of the window was last in flight, or it began anew
 }
 
 type mark struct {
@@ -41,12 +45,19 @@ func (w *Window) Open() bool { return w.flying < minWindow+w.extra }
 
 // Sent records n sent bytes, and reports whether the caller must send a mark next. A full window always ends with a mark.
 func (w *Window) Sent(n int) bool {
+	now := time.Now()
+	if len(w.marks) == 0 && now.Sub(w.used) > unusedFor {
+		*w = Window{used: now}
+	}
 	w.flying += n
 	w.unmarked += n
+	if 2*w.flying >= minWindow+w.extra {
+		w.used = now
+	}
 	if w.unmarked < Piece || (w.Open() && w.unmarked < (minWindow+w.extra)/marksPerWindow) {
 		return false
 	}
-	w.marks = append(w.marks, mark{w.unmarked, w.flying, time.Now()})
+	w.marks = append(w.marks, mark{w.unmarked, w.flying, now})
 	w.unmarked = 0
 	return true
 }
