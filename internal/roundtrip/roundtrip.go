@@ -121,15 +121,15 @@ func Of(ctx context.Context) *Estimate {
 	return e
 }
 
-// Guess records how long it took to open a connection. That counts only while there is no recent sample, because a proxy may have
-// answered in the peer's place.
+// Guess records how long it took to open a connection. A time below the recent samples is ignored, because a proxy may have answered
+// in the peer's place. A much longer one counts at once, because the path may have changed; the next ping corrects it.
 func (e *Estimate) Guess(took time.Duration) {
 	if e == nil {
 		return
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.measured.IsZero() || time.Since(e.measured) >= outdated {
+	if e.measured.IsZero() || time.Since(e.measured) >= outdated || took > Near+2*slices.Min(e.samples) {
 		e.samples, e.measured = []time.Duration{min(took, Max)}, time.Time{}
 	}
 }

@@ -66,6 +66,9 @@ func TestGuess(t *testing.T) {
 		step("a dial soon after a ping", e.Guess, ms, 600*ms)
 		<-time.After(time.Hour)
 		step("a dial long after a ping", e.Guess, ms, 0)
+		step("a ping", e.Observe, 20*ms, 0)
+		step("a dial over a path that has turned far", e.Guess, 700*ms, 600*ms)
+		step("a ping that shows it near again", e.Observe, 20*ms, 0)
 	})
 }
 
