@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 )
 
@@ -325,7 +326,8 @@ func (m *Mirror) errLate(s Subject) error {
 	case m.upstream.unserved != nil:
 		return m.upstream.unserved
 	case m.judge.Lost:
-		return m.entries.errUnknown(s, `that datacenter is lost; if it is gone for good, run "consul federation forget `+m.cfg.Datacenter+`"`)
+		return m.entries.errUnknown(s,
+			`that datacenter is lost; if it is gone for good, run "consul federation forget `+shell.Word(m.cfg.Datacenter)+`"`)
 	case !m.upstream.connected():
 		return m.entries.errUnknown(s, "no server can be reached that serves it")
 	}

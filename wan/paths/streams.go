@@ -74,6 +74,8 @@ func (p *Paths) open(ctx context.Context, ways []hop, h header) (net.Conn, error
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ended, running := make(chan attempt), 0
+	var attempts sync.WaitGroup
+	defer attempts.Wait()
 	defer func() {
 		cancel()
 		for range running {
@@ -86,10 +88,11 @@ func (p *Paths) open(ctx context.Context, ways []hop, h header) (net.Conn, error
 	for len(ways) > 0 || running > 0 {
 		var next <-chan time.Time
 		if len(ways) > 0 {
-			go func(way hop) {
+			way := ways[0]
+			attempts.Go(func() {
 				c, err := p.begin(ctx, way, h)
 				ended <- attempt{c, err}
-			}(ways[0])
+			})
 			ways, running, next = ways[1:], running+1, time.After(hopDelay)
 		}
 		select {
