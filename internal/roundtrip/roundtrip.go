@@ -121,6 +121,21 @@ func Of(ctx context.Context) *Estimate {
 	return e
 }
 
+type connectKey struct{}
+
+// OnConnect returns a context in which Connected also calls f.
+func OnConnect(ctx context.Context, f func()) context.Context {
+	return context.WithValue(ctx, connectKey{}, f)
+}
+
+// Connected reports that the dial of ctx has reached its peer, before any handshake, and passes the time to Guess.
+func Connected(ctx context.Context, took time.Duration) {
+	Of(ctx).Guess(took)
+	if f, ok := ctx.Value(connectKey{}).(func()); ok {
+		f()
+	}
+}
+
 // Guess records how long it took to open a connection. A time below the recent samples is ignored, because a proxy may have answered
 // in the peer's place. A much longer one counts at once, because the path may have changed; the next ping corrects it.
 func (e *Estimate) Guess(took time.Duration) {

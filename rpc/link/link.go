@@ -82,7 +82,7 @@ func (l *Link) Open(ctx context.Context) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	roundtrip.Of(ctx).Guess(cmp.Or(l.session.RTT(), l.Age())) // opening takes no round trip; the first ping may still be on its way
+	roundtrip.Connected(ctx, cmp.Or(l.session.RTT(), l.Age())) // opening takes no round trip; the first ping may still be on its way
 	return &stream{Stream: s, link: l}, nil
 }
 

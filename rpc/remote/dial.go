@@ -5,9 +5,12 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/deadline"
+	"consul.internal/internal/roundtrip"
+	"consul.internal/internal/sleep"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 )
@@ -73,35 +76,40 @@ func (c *Conn) awaitConnection(ctx context.Context, channel *grpc.ClientConn) er
 	return nil
 }
 
-// dialParallel calls Dial and starts another attempt every redialInterval until one finishes. It
-// returns the first result, even if that is an error.
+// dialParallel calls Dial, and starts another attempt every redialInterval. The first attempt that connects or fails decides. The
+// others end before their TLS handshakes, which could fill a narrow path.
 func (c *Conn) dialParallel(ctx context.Context, addr string) (net.Conn, error) {
-	type answer struct {
-		conn net.Conn
-		err  error
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	answers := make(chan answer)
-	var tries sync.WaitGroup
-	defer tries.Wait()
-	defer cancel() // must run before tries.Wait
-	for {
+	var (
+		tries sync.WaitGroup
+		first sync.Once
+		conn  net.Conn
+		err   error
+	)
+	ongoing, decide := context.WithCancel(ctx)
+	defer decide()
+	for ongoing.Err() == nil {
 		tries.Go(func() {
-			conn, err := c.cfg.Dial(ctx, addr)
-			select {
-			case answers <- answer{conn, err}:
-			case <-ctx.Done():
-				if err == nil {
-					_ = conn.Close() // another attempt was faster
-				}
+			try, cancel := context.WithCancel(ctx)
+			defer cancel()
+			spare := context.AfterFunc(ongoing, cancel)
+			var won atomic.Bool
+			claim := func() {
+				first.Do(func() {
+					won.Store(spare())
+					decide()
+				})
+			}
+			dialed, failed := c.cfg.Dial(roundtrip.OnConnect(try, claim), addr)
+			if claim(); won.Load() {
+				conn, err = dialed, failed
+			} else if failed == nil {
+				_ = dialed.Close() // another attempt was faster
 			}
 		})
-		select {
-		case a := <-answers:
-			return a.conn, a.err
-		case <-time.After(redialInterval + 3*c.cfg.Trip.Excess()): // TCP and TLS take two round trips
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
+		sleep.For(ongoing, redialInterval+c.cfg.Trip.Excess())
 	}
+	if tries.Wait(); conn == nil && err == nil {
+		err = context.Cause(ctx)
+	}
+	return conn, err
 }

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"consul.internal/internal/roundtrip"
+	"consul.internal/internal/sleep"
 )
 
 // TestDialParallel checks that a server over a WAN is connected soon after it is
@@ -69,4 +72,25 @@ func TestDialParallel(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestDialParallelShakesHandsOnce checks that a server which is slow to answer gets one TLS handshake, and not one for each interval.
+func TestDialParallelShakesHandsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var handshakes atomic.Int64
+		conn := &Conn{cfg: ConnConfig{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			if sleep.For(ctx, 700*time.Millisecond) {
+				roundtrip.Connected(ctx, 700*time.Millisecond)
+				handshakes.Add(1)
+			}
+			if !sleep.For(ctx, 4*time.Second) {
+				return nil, context.Cause(ctx)
+			}
+			one, _ := net.Pipe()
+			return one, nil
+		}}}
+		if _, err := conn.dialParallel(t.Context(), ""); err != nil || handshakes.Load() != 1 {
+			t.Errorf("dialParallel returned %v after %d handshakes, want a connection after one", err, handshakes.Load())
+		}
+	})
 }

@@ -58,7 +58,7 @@ func (m *Mux) dialPort(ctx context.Context, datacenter, addr string, sendHandsha
 	if err != nil {
 		return nil, fault.With(fault.Unavailable, err)
 	}
-	roundtrip.Of(ctx).Guess(time.Since(began))
+	roundtrip.Connected(ctx, time.Since(began))
 	c := m.deps.TLS.Track(raw)
 	out, err := m.secure(ctx, c, datacenter, sendHandshake)
 	if err != nil {

@@ -56,7 +56,7 @@ func (p *Paths) Route(ctx context.Context, datacenter, addr string) (net.Conn, e
 	began := time.Now()
 	c, err := p.open(ctx, ways, header{Kind: kindServer, To: encode(m.gossip)})
 	if err == nil {
-		roundtrip.Of(ctx).Guess(time.Since(began))
+		roundtrip.Connected(ctx, time.Since(began))
 	} else if len(ways) > 0 {
 		p.mu.Lock()
 		p.failed[m.gossip] = time.Now().Add(routePause)
