@@ -25,7 +25,7 @@ import (
 // call after a failure. It implements rpc.Caller and rpc.Streamer.
 type Conn struct {
 	cfg     ConnConfig
-	codec   grpcCodec
+	sender  *pacedSender // used while the connection is paced
 	options []grpc.DialOption
 	stop    context.CancelFunc
 	life    context.Context // context for pings; canceled when the Conn is closed
@@ -67,7 +67,7 @@ func NewConn(cfg ConnConfig) (*Conn, error) {
 	if cfg.Trip != nil {
 		pauses.MaxDelay, connect = backoffWAN, connectWAN
 	}
-	c := &Conn{cfg: cfg, codec: encoding}
+	c := &Conn{cfg: cfg, sender: newPacedSender(encoding)}
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.options = []grpc.DialOption{
 		grpc.WithContextDialer(c.dial),

@@ -49,7 +49,7 @@ func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string
 	if !movable && c.cfg.Trip == nil { // neither notices nor pieces can come
 		return channel.Invoke(ctx, path, req, rep, grpc.Trailer(&rep.trailer))
 	}
-	if err := c.codec.encode(req); err != nil {
+	if err := c.sender.codec.encode(req); err != nil {
 		return err
 	}
 	wire := ctx
@@ -64,7 +64,7 @@ func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string
 	if err != nil {
 		return err
 	}
-	if movable && len(req.encoded) >= large {
+	if movable && c.sender.takesLong(req.encoded) {
 		deadline.Extend(ctx)
 	}
 	if err := c.send(s, req); err != nil && !errors.Is(err, io.EOF) { // after io.EOF, RecvMsg returns the reason

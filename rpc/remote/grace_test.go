@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -146,6 +147,26 @@ func TestMessagesInPieces(t *testing.T) {
 			if _, err := rpc.Call(t.Context(), p.conn, m, in); fault.Of(err) != fault.Invalid {
 				t.Errorf("%s with 9 MB returned %q %v, want it refused as invalid", m.Name, fault.Of(err), err)
 			}
+		}
+	})
+}
+
+// TestSmallCallPassesManyOthers checks calls that are too small for pieces, but together fill the path for ten seconds.
+func TestSmallCallPassesManyOthers(t *testing.T) {
+	withRemotePair(t, 60*time.Millisecond, true, func(t *testing.T, p *pair) {
+		var others sync.WaitGroup
+		defer others.Wait()
+		for range 50 {
+			others.Go(func() {
+				if took, err := callWithin(t, p, echo, &thing{Bytes: make([]byte, 14_000)}); err != nil {
+					t.Errorf("a call with 14 KB failed after %v: %v", took, err)
+				}
+			})
+			<-time.After(10 * time.Millisecond)
+		}
+		began := time.Now()
+		if _, err := rpc.Call(t.Context(), p.conn, echo, &thing{}); err != nil || time.Since(began) > 2*time.Second {
+			t.Errorf("a small call returned %v after %v, want success within 2s", err, time.Since(began))
 		}
 	})
 }

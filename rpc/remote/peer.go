@@ -13,19 +13,23 @@ import (
 // tells paced connections from others, because the listener has already completed TLS.
 type connCredentials struct {
 	credentials.TransportCredentials
+	codec grpcCodec
 }
 
-func (connCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	accepted, err := acceptPacing(c)
-	_, paced := accepted.(*pace.Conn)
-	return accepted, connInfo{c, paced}, err
+func (c connCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	info := connInfo{conn: raw}
+	accepted, err := acceptPacing(raw)
+	if _, paced := accepted.(*pace.Conn); paced {
+		info.sender = newPacedSender(c.codec)
+	}
+	return accepted, info, err
 }
 
 func (c connCredentials) Clone() credentials.TransportCredentials { return c }
 
 type connInfo struct {
-	conn  net.Conn
-	paced bool
+	conn   net.Conn
+	sender *pacedSender // nil unless the connection is paced
 }
 
 func (connInfo) AuthType() string { return "listener" }

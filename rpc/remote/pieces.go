@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,6 +22,9 @@ const (
 	lastPieceMark = 0xfe
 )
 
+// medium is the size from which a message waits for its turn. gRPC does not report the end of buffers up to 1 KB.
+const medium = 2 << 10
+
 // behindPieces is how long a small message may wait behind the pieces that are in flight on a narrow path.
 const behindPieces = time.Second
 
@@ -36,25 +40,60 @@ func needsPieces(encoded []byte) bool {
 	return len(encoded) >= large && len(encoded) <= codec.MaxMessage
 }
 
-// sendPaced sends msg on a paced connection, and calls progress for each piece.
-func (c grpcCodec) sendPaced(s messageStream, msg *outgoingMessage, progress func()) error {
-	if c.encode(msg) != nil || !needsPieces(msg.encoded) {
+// pacedSender sends the messages of one paced connection. Those of medium size or more take turns, so that however many of them wait,
+// a small one waits for only one.
+type pacedSender struct {
+	codec grpcCodec
+	turn  chan struct{} // semaphore of capacity 1
+}
+
+func newPacedSender(c grpcCodec) *pacedSender { return &pacedSender{c, make(chan struct{}, 1)} }
+
+// takesLong reports whether a call must be extended for an encoded message. p is nil if the connection is not paced.
+func (p *pacedSender) takesLong(encoded []byte) bool {
+	return len(encoded) >= large || (p != nil && len(encoded) >= medium && len(p.turn) > 0)
+}
+
+// send sends msg, and calls progress for each piece.
+func (p *pacedSender) send(s messageStream, msg *outgoingMessage, progress func()) error {
+	if p.codec.encode(msg) != nil || len(msg.encoded) < medium {
 		return s.SendMsg(msg)
 	}
-	ctx := s.Context() // this also ends a client's transparent retries, for which gRPC would keep the pieces
-	rest := msg.encoded
-	for msg.sent = true; len(rest) > pace.Piece; rest = rest[pace.Piece:] {
-		piece := &outgoingMessage{encoded: slices.Concat([]byte{pieceMark}, rest[:pace.Piece]), written: make(signalingPool)}
+	if !needsPieces(msg.encoded) {
+		return p.sendInTurn(s, msg)
+	}
+	msg.sent = true
+	for rest := msg.encoded; ; rest = rest[pace.Piece:] {
+		if len(rest) <= pace.Piece {
+			return p.send(s, &outgoingMessage{encoded: slices.Concat([]byte{lastPieceMark}, rest)}, nil)
+		}
 		progress()
-		if err := s.SendMsg(piece); err != nil {
+		if err := p.sendInTurn(s, &outgoingMessage{encoded: slices.Concat([]byte{pieceMark}, rest[:pace.Piece])}); err != nil {
 			return err
 		}
-		select {
-		case <-piece.written:
-		case <-ctx.Done(): // the next SendMsg reports why
-		}
 	}
-	return s.SendMsg(&outgoingMessage{encoded: slices.Concat([]byte{lastPieceMark}, rest)})
+}
+
+// sendInTurn sends msg, and waits until gRPC has written it. A stream whose receiver does not read loses its turn after behindPieces.
+func (p *pacedSender) sendInTurn(s messageStream, msg *outgoingMessage) error {
+	ctx := s.Context() // this also ends a client's transparent retries, for which gRPC would keep the message
+	select {
+	case p.turn <- struct{}{}:
+	case <-ctx.Done():
+		return s.SendMsg(msg) // reports why the stream has ended
+	}
+	release := sync.OnceFunc(func() { <-p.turn })
+	defer release()
+	defer time.AfterFunc(behindPieces, release).Stop()
+	msg.written = make(signalingPool)
+	if err := s.SendMsg(msg); err != nil {
+		return err
+	}
+	select {
+	case <-msg.written:
+	case <-ctx.Done(): // the next use of s reports why
+	}
+	return nil
 }
 
 // signalingPool is the mem.BufferPool of a single buffer. It is closed when gRPC no longer needs that buffer.
@@ -89,11 +128,11 @@ func (r *incomingMessage) join(data mem.BufferSlice) (_ mem.BufferSlice, whole b
 // pacedServerStream is a grpc.ServerStream on a paced connection.
 type pacedServerStream struct {
 	grpc.ServerStream
-	codec grpcCodec
+	sender *pacedSender
 }
 
 func (s pacedServerStream) SendMsg(m any) error {
-	return s.codec.sendPaced(s.ServerStream, m.(*outgoingMessage), func() {})
+	return s.sender.send(s.ServerStream, m.(*outgoingMessage), func() {})
 }
 
 // send sends msg on a stream of c.
@@ -101,7 +140,7 @@ func (c *Conn) send(s grpc.ClientStream, msg *outgoingMessage) error {
 	if c.paced.Load() == nil {
 		return s.SendMsg(msg)
 	}
-	return c.codec.sendPaced(s, msg, c.notePiece)
+	return c.sender.send(s, msg, c.notePiece)
 }
 
 func (c *Conn) notePiece() { c.lastPiece.Store(new(time.Now())) }

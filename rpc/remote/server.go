@@ -44,7 +44,7 @@ func NewServer(deps ServerDeps) (*Server, error) {
 	}
 	s := &Server{deps: deps, codec: c}
 	s.grpc = grpc.NewServer(
-		grpc.Creds(connCredentials{insecure.NewCredentials()}),
+		grpc.Creds(connCredentials{insecure.NewCredentials(), c}),
 		grpc.ForceServerCodecV2(c),
 		grpc.UnknownServiceHandler(s.handle),
 		grpc.MaxRecvMsgSize(codec.MaxMessage),
@@ -98,8 +98,8 @@ func (s *Server) handle(_ any, ss grpc.ServerStream) (err error) {
 	if !ours {
 		return fault.Newf(fault.NotFound, "unknown operation %q: this server may run an older version than the caller", path)
 	}
-	if infoOf(ss.Context()).paced {
-		ss = pacedServerStream{ss, s.codec}
+	if sender := infoOf(ss.Context()).sender; sender != nil {
+		ss = pacedServerStream{ss, sender}
 	}
 	ctx := rpc.WithConn(incoming(ss.Context()), infoOf(ss.Context()).conn)
 	if op, ok := s.deps.Contract[name]; ok {
@@ -143,7 +143,7 @@ func (s *Server) perform(ctx context.Context, ss grpc.ServerStream, op rpc.Opera
 	} else if err := cpu.Run(ctx, cpu.SizeOf(reply.body), encode); err != nil {
 		return nil, err
 	}
-	if len(reply.encoded) >= large {
+	if infoOf(ss.Context()).sender.takesLong(reply.encoded) {
 		deadline.Extend(ctx)
 	}
 	return reply, nil
