@@ -327,7 +327,7 @@ func (m *Mirror) errLate(s Subject) error {
 		return m.upstream.unserved
 	case m.judge.Lost:
 		return m.entries.errUnknown(s,
-			`that datacenter is lost; if it is gone for good, run "consul federation forget `+shell.Word(m.cfg.Datacenter)+`"`)
+			`that datacenter is lost; if it is gone for good, run "consul federation forget `+shell.Args(m.cfg.Datacenter)+`"`)
 	case !m.upstream.connected():
 		return m.entries.errUnknown(s, "no server can be reached that serves it")
 	}

@@ -156,11 +156,7 @@ func TestSlowQueryFollows(t *testing.T) {
 			s.Place("2s1", "db", "10.2.0.2")
 			settles("NOERROR 10.2.0.2")
 			lab.Insist(s, "2s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryDelete, Query: &query.Query{ID: id}})
-			if roundTrip < 500*time.Millisecond {
-				settles("NXDOMAIN")
-			} else {
-				settles("SERVFAIL") // no result is kept for names that do not exist
-			}
+			settles("NXDOMAIN")
 		})
 	}
 }

@@ -208,6 +208,7 @@ func TestAutoEncrypt(t *testing.T) {
 		for name, cert := range map[string]*tls.Certificate{"agent": agent.TLS, "service": web.TLS, "none": nil} {
 			conn, err := muxWith(cert).DialCallsIn(t.Context(), "", addr)
 			if err == nil {
+				_, _ = io.WriteString(conn, "PRI")          // the beginning of HTTP/2; an error shows in the read
 				_, err = io.ReadFull(conn, make([]byte, 1)) // gRPC's settings
 				_ = conn.Close()
 			}
