@@ -41,3 +41,21 @@ func (kernel) examine(c net.Conn) (open, repeating bool) {
 	}
 	return err == nil, repeating
 }
+
+// segmentSize returns how much data the kernel puts into one packet of c, or maxSize if that is unknown.
+func segmentSize(c net.Conn) int {
+	size := maxSize
+	switch c := c.(type) {
+	case interface{ NetConn() net.Conn }:
+		return segmentSize(c.NetConn())
+	case *net.TCPConn:
+		if raw, err := c.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { // fails only if c is closed
+				if mss, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG); err == nil {
+					size = mss
+				}
+			})
+		}
+	}
+	return size
+}

@@ -17,3 +17,5 @@ func (k kernel) dial(ctx context.Context, addr string, _ int) (net.Conn, error) 
 }
 
 func (kernel) examine(net.Conn) (open, repeating bool) { return false, false }
+
+func segmentSize(net.Conn) int { return maxSize }

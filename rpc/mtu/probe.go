@@ -22,16 +22,17 @@ const (
 	passed
 )
 
-// padding returns the payload of a probe, which fills at least one segment at any MTU. It consists of newlines, which make a proxy
-// or a web server answer at once.
-func padding() []byte { return bytes.Repeat([]byte{'\n'}, maxSize) }
+// padding returns the payload of a probe on c: one full segment, and a byte that shows its loss to TCP. More would only fill a narrow
+// path, where all servers probe at once after an outage. The payload consists of newlines, which make a proxy or a web server answer
+// at once.
+func padding(c net.Conn) []byte { return bytes.Repeat([]byte{'\n'}, min(segmentSize(c)+1, maxSize)) }
 
 // Answer serves an MTU probe whose first byte has been read. It replies with full-size segments, and waits until the dialer closes
 // the connection. If the server closed first, its small reset packet would pass any path, and the dialer would mistake it for the
 // reply. The caller sets a deadline and closes c.
 func Answer(c net.Conn) {
-	if _, err := c.Write(padding()); err == nil {
-		_, _ = io.CopyN(io.Discard, c, maxSize) // one byte more than the dialer sends
+	if _, err := c.Write(padding(c)); err == nil {
+		_, _ = io.CopyN(io.Discard, c, maxSize) // more than the dialer sends
 	}
 }
 
@@ -52,7 +53,7 @@ func (d *Dialer) probe(ctx context.Context, addr string, size int) outcome {
 		_ = tcp.SetLinger(0) // otherwise the kernel retransmits the lost packets for minutes
 	}
 	err = c.SetDeadline(time.Now().Add(answerTimeout + 2*time.Since(began)))
-	if data := padding(); err == nil {
+	if data := padding(c); err == nil {
 		data[0] = FirstByte
 		if _, err = c.Write(data); err == nil {
 			_, err = c.Read(data[:1])

@@ -42,7 +42,10 @@ func (p prober) measure(known int) int {
 	if known != 0 && p(known) != stalled {
 		return known
 	}
-	first := p.all(minSize, ethernet)
+	first := p.all(minSize, ethernet, 0)
+	if first[2] != stalled { // the server was frozen or the path was full, and a search would fill it again
+		return known
+	}
 	passes, stalls := minSize, ethernet
 	if first[1] == passed {
 		passes, stalls = ethernet, maxSize+1

@@ -83,3 +83,17 @@ func TestLossIsNoSize(t *testing.T) {
 		t.Errorf("%d of 1000 measurements found a size", wrong)
 	}
 }
+
+// A server that was frozen during the first probe causes no search.
+func TestThawCostsFewProbes(t *testing.T) {
+	var probes atomic.Int32
+	p := prober(func(int) outcome {
+		if probes.Add(1) == 1 {
+			return stalled
+		}
+		return passed
+	})
+	if got := p.measure(0); got != 0 || probes.Load() > 4 {
+		t.Errorf("measure returned %d after %d probes, want 0 after at most 4", got, probes.Load())
+	}
+}
