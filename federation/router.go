@@ -209,7 +209,7 @@ func (r *Router) retry(ctx context.Context, dc string, t *task) error {
 			if t.limited != nil {
 				return t.limited // more useful than the timeout
 			}
-			if (t.longest < t.hold || bounded.Extended()) && bounded.Err() != nil {
+			if (t.longest < t.hold || bounded.Extended()) && expired(bounded) {
 				return t.timedOut()
 			}
 			if t.remote && !t.leaderless && t.unknown == nil {

@@ -193,7 +193,7 @@ func (t *task) pause(ctx context.Context) bool {
 	t.wait = min(t.wait*3/2, t.waitMax)
 	select {
 	case <-timer.C:
-		return true
+		return !expired(ctx) // an attempt without time would leave the outcome of a write unknown
 	case <-ctx.Done():
 		return false
 	}
