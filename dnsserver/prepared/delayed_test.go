@@ -48,3 +48,31 @@ func TestDelayedReplyIsStale(t *testing.T) {
 		arrives(3, false)
 	})
 }
+
+// TestLateEmptyResult checks what answers a query whose runs all end too late: its last empty result, until its service changes.
+func TestLateEmptyResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var viewed atomic.Uint64
+		viewed.Store(1)
+		cfg := prepared.DefaultConfig()
+		cfg.Source = func(string, string) prepared.Source {
+			return prepared.Source{Current: true, Far: true, Version: viewed.Load()}
+		}
+		c := prepared.New(cfg, func(context.Context, authdns.PreparedQuery, uint64) (prepared.Answer, error) {
+			<-time.After(700 * time.Millisecond)
+			return prepared.Answer{Result: authdns.Result{Service: "web"}}, nil
+		})
+		defer c.Close()
+		for _, step := range []struct {
+			pause         time.Duration
+			change        uint64
+			failed, stale bool
+		}{{failed: true}, {pause: time.Second}, {pause: time.Minute, stale: true}, {pause: time.Minute, change: 1, failed: true}} {
+			<-time.After(step.pause)
+			viewed.Add(step.change)
+			if res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); (err != nil) != step.failed || res.Stale != step.stale {
+				t.Errorf("%+v: Execute returned Stale = %t and the error %v", step, res.Stale, err)
+			}
+		}
+	})
+}

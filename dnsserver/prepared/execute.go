@@ -238,6 +238,6 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		delete(c.denials, r.key)
 	}
 	if r.abandoned && r.generation == c.generation {
-		c.noteDenial(r.key, a, err, r.began)
+		c.noteDenial(r.key, a, err, r.began, r.version)
 	}
 }

@@ -65,7 +65,7 @@ func (c *Cache) update(e *entry, w *watch, a Answer, err error, asOf time.Time, 
 	case kept, err == nil && a.behind(&e.answer):
 	case lost:
 		c.empty(e.key, a, err)
-		c.noteDenial(e.key, a, err, asOf)
+		c.noteDenial(e.key, a, err, asOf, version)
 	case err == nil:
 		c.set(e.key, a)
 		e.asOf, e.version = asOf, a.witnessed(c.cfg.Clock, version)
