@@ -126,3 +126,18 @@ func TestAnswerOlderThanCopy(t *testing.T) {
 		want(t, "sessions and Asks", fmt.Sprint(s.far.sessionsEver(), s.far.asked(svc("web"))), "1 2")
 	})
 }
+
+// TestFirstLookupAfterRestore checks a name that the copy has kept, because the restore has not changed it.
+func TestFirstLookupAfterRestore(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newFarSite(t)
+		branch := behind(t, s.server, keeping(view.NewFullBudget(100<<10, true, nil)))
+		time.Sleep(time.Minute)
+		db := set("a", "d", "db", "")
+		db.Instance.Service.ModifyIndex = 5
+		s.origin.restore(1000, db)
+		time.Sleep(time.Minute)
+		want(t, "the copy", copyOf(branch), "current 1")
+		want(t, "behind the relay", say(branch, t, "db"), "db: a/d")
+	})
+}

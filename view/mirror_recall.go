@@ -81,7 +81,8 @@ func (f *fullCopy) value(s Subject) (v *value) {
 	}
 	switch n := f.names[s]; {
 	case n != nil:
-		if v == nil || !v.position.sameLife(n.position) || v.position.before(n.position) {
+		// A name that has outlived a restore keeps its old position, but a later proof covers it.
+		if v == nil || v.position.before(n.position) || (v.position.Cluster != n.position.Cluster && f.state != FullCurrent) {
 			v = newValue(n.position, nil, n.asOf)
 			v.learned = n.learned
 		}
