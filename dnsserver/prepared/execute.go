@@ -237,7 +237,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	if !failed {
 		delete(c.denials, r.key)
 	}
-	if r.abandoned && r.generation == c.generation {
+	if (r.abandoned || r.datacenter != "") && r.generation == c.generation { // the next run at a remote datacenter may be late
 		c.noteDenial(r.key, a, err, r.began, r.version)
 	}
 }
