@@ -60,6 +60,15 @@ func (x *nameIndex) lacked(hash uint64, e *entry) bool {
 	return !upTo.before(x.dropped)
 }
 
+// reflects reports whether the event e of a name index would change no name.
+func (x *nameIndex) reflects(e *Event) bool {
+	if x.absent == nil || !x.absent.position.sameLife(e.Position) || (e.Reset && len(e.Added) != x.hashes.len()) {
+		return false
+	}
+	lacks := func(hash uint64) bool { return !x.hashes.has(hash) }
+	return !slices.ContainsFunc(e.Added, lacks) && !slices.ContainsFunc(e.Removed, x.hashes.has)
+}
+
 // everyName returns the whole name index. All subscribers share the slice.
 func (x *nameIndex) everyName() []uint64 {
 	if x.all == nil {

@@ -263,6 +263,7 @@ func (r *receiver) handleIndex(session *serverSession, e *Event, asOf time.Time)
 		return fault.Newf(fault.Unavailable,
 			"the server has an older list of service and node names than this agent, which tries another server")
 	}
+	known := x.reflects(e)
 	if e.Reset {
 		x.hashes = newNameSet()
 	} else if x.absent == nil {
@@ -288,7 +289,11 @@ func (r *receiver) handleIndex(session *serverSession, e *Event, asOf time.Time)
 	r.upstream.last.Store(x.absent)
 	r.index.publish()
 	r.upstream.floor.raise(e.Position)
-	r.downstream.indexChanged(e.Reset, e.Added, e.Removed)
+	if known { // while a datacenter is renamed, its servers can relay for each other, and the event would circulate for ever
+		r.downstream.indexChanged(false, nil, nil)
+	} else {
+		r.downstream.indexChanged(e.Reset, e.Added, e.Removed)
+	}
 	return nil
 }
 
