@@ -89,6 +89,9 @@ func (c *connector) run(ctx context.Context) {
 		c.handler.sessionEnded(err)
 		c.log.Debug("the session for subscriptions ended", zap.String("datacenter", c.cfg.Datacenter), zap.Error(err))
 		wait := c.backoff(failures)
+		if !c.heard && lived >= c.cfg.Connect { // a silent server has used up the attempt, which was pause enough for the next one
+			wait -= lived
+		}
 		if later, ok := errors.AsType[*LaterError](err); ok && later.After > 0 {
 			after := min(later.After, maxLater)
 			wait = max(wait, after+rand.N(after))
