@@ -14,7 +14,7 @@ import (
 // in what is left of that interval. On a far path, every lost packet would thus cause a suspicion. memberlist waits for the stream,
 // so the transport extends the stream's limits by the member's slack. A near member has no slack.
 
-// maxDistances is the number of addresses at which the estimates begin anew.
+// maxDistances bounds the table of estimates. A full table is cleared, and later dials fill it again.
 const maxDistances = 4096
 
 // distances holds the round trips to the members, as measured by dials. The nil value treats all members as near.
