@@ -20,7 +20,7 @@ func (d *Daemon) viewFilter() view.FilterFunc {
 // this server's DNS answers, zone transfers and subscriptions.
 func (d *Daemon) watchRights(ctx context.Context, own *view.Local) {
 	d.dnsRights = &rights.Filter{
-		Datacenter: d.settings.Node.Datacenter, Token: d.tokens.DNS, Authorizer: d.srv, Saved: d.savedRights,
+		Datacenter: d.settings.Node.Datacenter, Token: d.localDNSToken, Authorizer: d.srv, Saved: d.savedRights,
 		Refused: d.dnsRefused(), Answers: own.SetFilter, Transfers: d.transfers.SetRights,
 		Loading:        func() bool { return !d.views.replayed.Load() },
 		MayBeUnblocked: func(secret string) bool { return !d.store.CaughtUp() && d.srv.Blocked(secret) != nil },
@@ -31,6 +31,15 @@ func (d *Daemon) watchRights(ctx context.Context, own *view.Local) {
 		d.views.followed.Reauthorize(ctx)
 	}
 	d.wg.Go(func() { d.srv.WatchACLs(ctx, reauthorize, d.dnsRights.Apply) })
+}
+
+// localDNSToken returns the secret whose rights apply to the names of this server's datacenter. Those names must outlive the primary
+// datacenter (G2), so a new secret counts only when it is in the server's state.
+func (d *Daemon) localDNSToken() string {
+	if d.keeper == nil {
+		return d.tokens.DNS()
+	}
+	return d.srv.Enrolment.StoredSecret(d.tokens.DNS())
 }
 
 // dnsRefused returns the callback to run when a datacenter rejects the DNS token.

@@ -51,7 +51,7 @@ func (s *Ops) BorrowDNSToken(ctx context.Context, use func(secret string)) {
 // ownDNSSecret returns the secret that this server uses for its DNS token, and reports whether the stored secret is outdated.
 //
 // It prefers the stored secret, which the server can check without the primary datacenter. But replication stops while a server has
-// no leader. The server then changes to the new secret that it has fetched, and has the primary check it.
+// no leader. The server then changes to the new secret that it has fetched, which the other datacenters demand.
 func (s *Ops) ownDNSSecret(id *identity.State, stored *acl.Token) (secret string, outdated bool) {
 	has, _ := trust.GenerationOf(stored.AccessorID, stored.SecretID)
 	if has >= id.TokenGeneration || stored.Local || s.IsPrimary() {
@@ -62,4 +62,14 @@ func (s *Ops) ownDNSSecret(id *identity.State, stored *acl.Token) (secret string
 		return fetched, true
 	}
 	return stored.SecretID, true
+}
+
+// StoredSecret returns the secret under which this server's state has its own DNS token, if secret is the one that it has fetched.
+// Otherwise it returns secret. The server can check the result without the primary datacenter.
+func (s *Ops) StoredSecret(secret string) string {
+	id := s.keeper.State()
+	if own := s.Store.State().ACLs(nil).Token(id.Self.Accessors.DNS); own != nil && secret == id.Secrets().DNS {
+		return own.SecretID
+	}
+	return secret
 }

@@ -122,3 +122,27 @@ func TestPrimaryDiesAmidNewSecrets(t *testing.T) {
 		f.Consistently(5*time.Second, "the finding has gone", blames("ams1", false))
 	})
 }
+
+// TestServerWithoutLeaderKeepsOwnNames gives a server a new DNS secret that its state lacks. Its own datacenter's names must not depend on
+// the primary, which alone can check that secret (G2).
+func TestServerWithoutLeaderKeepsOwnNames(t *testing.T) {
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("ams1", trust.NewDatacenter, "ams")
+		f.Enrol("ams2", trust.Server, "ams")
+		f.Enrol("ams3", trust.Server, "ams")
+		f.Settle()
+		own := remembers(f, "ams3", "web.service.consul.", "ams1")
+		cutFrom(f, "ams3", "ams1", "ams2")
+		former := f.Nodes["ams3"].Tokens.DNS()
+		f.Insist("fra1", "PUT /v1/enrolment/replace-root", `{"Tokens": true}`)
+		f.Retry("ams3 has the new secret", func() error { return lab.Unless(f.Nodes["ams3"].Tokens.DNS() != former, "it has the former one") })
+		f.Consistently(15*time.Second, "the primary can check the secret", own)
+
+		f.Down("fra1")
+		f.Consistently(15*time.Second, "the primary is down", own)
+		f.Down("ams3")
+		f.Up("ams3")
+		f.Eventually(time.Second, "after a restart", own)
+		f.Consistently(15*time.Second, "after a restart", own)
+	})
+}
