@@ -25,8 +25,8 @@ type feedSession struct {
 	tokenRefused  bool
 	probeWaits    bool // the probe's reply waits for a transfer, because it proves that all earlier answers have arrived
 
-	copyPosition Position // up to which the last heartbeat or chunk has confirmed the subscriber's full copy
-	aheadOfCopy  bool     // a later position has been sent since
+	beaten      Position // of the last heartbeat
+	aheadOfBeat bool     // a later position has been sent since
 }
 
 // feedSubscription is one session's subscription to one subject.
@@ -204,26 +204,26 @@ func (s *feedSession) Next(beat bool) (e Event, ok bool, again time.Time, err er
 	return Event{}, false, again, nil
 }
 
-// nextEvent returns the next event of the outbox, and notes whether it is ahead of the full copy.
+// nextEvent returns the next event of the outbox, and notes whether it is ahead of the last heartbeat.
 func (s *feedSession) nextEvent(now time.Time, beat bool) (Event, bool) {
 	if beat {
 		s.markNames() // a heartbeat implies that the name index is current too
 	}
 	e, ok := s.next(now, beat, s.heartbeat, s.events)
-	if e.Heartbeat || (e.Full != nil && e.Full.State == FullCurrent) {
-		s.copyPosition, s.aheadOfCopy = e.Position, false
-	} else if s.copyPosition.before(e.Position) {
-		s.aheadOfCopy = true
+	if e.Heartbeat {
+		s.beaten, s.aheadOfBeat = e.Position, false
+	} else if s.beaten.before(e.Position) {
+		s.aheadOfBeat = true
 	}
 	return e, ok
 }
 
-// owesHeartbeat reports whether a remote server has got a position that its full copy has not reached. Its client agents learn that
-// position, and accept no older answer to a first lookup. The copy would be useless to them until the next regular heartbeat, which one
-// lost packet on a far path delays beyond the deadline of G1. A heartbeat right behind the event shares its packet.
+// owesHeartbeat reports whether a remote server has got a position up to which its other names are not confirmed. Its client agents learn
+// that position, and accept no older answer to a first lookup. They would wait for the next regular heartbeat, which one lost packet on a
+// far path delays beyond the deadline of G1. A heartbeat right behind the event shares its packet.
 func (s *feedSession) owesHeartbeat() bool {
 	full := s.subscriptions[fullSubject()]
-	return s.aheadOfCopy && full != nil && full.server && full.full != nil && full.full.sent == FullCurrent
+	return s.aheadOfBeat && full != nil && full.server && full.full != nil && full.full.sent == FullCurrent
 }
 
 // resumeProbe queues the probe again when it no longer waits for a transfer.

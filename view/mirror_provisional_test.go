@@ -102,6 +102,22 @@ func TestFirstLookupBeforeLostPackets(t *testing.T) {
 	})
 }
 
+// TestSubscribedNameBeforeLostPackets loses the packets after a change. The server has subscribed to the next name of the client agent, so
+// the full copy does not confirm that name.
+func TestSubscribedNameBeforeLostPackets(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newFarSite(t)
+		time.Sleep(5 * time.Second)
+		want(t, "at the server", say(s.server, t, "db"), "db: a/d")
+		time.Sleep(3*time.Second + 50*time.Millisecond)
+		s.origin.apply(6, gone("a", "w"))
+		time.Sleep(2 * time.Millisecond)
+		s.far.count(func() { s.far.edit = func(*view.Event) bool { return false } })
+		want(t, "at the client agent", say(s.client, t, "web"), "web: b/w")
+		want(t, "the subscribed name", say(s.client, t, "db"), "db: a/d")
+	})
+}
+
 // TestDrainAfterFirstLookup drains a service and cuts the link before the server's subscription has answered (R7).
 func TestDrainAfterFirstLookup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
