@@ -231,3 +231,33 @@ func TestCollectsAmidManyStates(t *testing.T) {
 		t.Errorf("got the violations %v and %d collections, want none and at least %d", found, collected, collections)
 	}
 }
+
+// TestLegBelowThresholdMayCount has an answer from the failover of a leg whose own datacenter may or may not be lost. Only the stronger
+// of the two verdicts explains it, so the search must keep both.
+func TestLegBelowThresholdMayCount(t *testing.T) {
+	web := Name{Text: "web", Mode: Steered}
+	for _, service := range []string{"web", "canary"} {
+		for _, dc := range []Datacenter{dc1, dc2, dc3} {
+			web.Targets = append(web.Targets, Target{DC: dc, Service: service})
+		}
+	}
+	canary := func(c *Steering, dc Datacenter, health ...Health) {
+		for i, h := range health {
+			c.Members["canary"] = append(c.Members["canary"], Member{Addr: ip(dc, byte(8+i)), Node: "other", Weight: 1, Health: h})
+		}
+	}
+	for at, right := range map[float64]bool{37: true, 60: false} { // dc2 must be lost at the later time
+		s := newStory()
+		canary(s.steers(0, dc1, "a-", &Policy{
+			LastResort: new("critical"), LastResortBelow: new(100), Failover: &[]string{"dc3"},
+			Split: []Leg{{Weight: 90, Datacenter: "dc2"}, {Weight: 10, Service: "canary"}},
+		}), dc1, Critical)
+		s.steers(0, dc2, "a-", nil)
+		canary(s.steers(0, dc3, "a+ a-", nil), dc3, Passing, Critical)
+		s.cut(29, s2)
+		s.answers(at, web, "31 32 stale")
+		if found := Judge(&s.Record).Violations; (len(found) == 0) != right {
+			t.Errorf("the answer at %v s has the violations %v, want it to be right: %t", at, found, right)
+		}
+	}
+}

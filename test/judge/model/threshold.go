@@ -99,6 +99,7 @@ func (d *division) lastKnownBelowThreshold(target serviceIn) (pools []pool) {
 type standing struct {
 	takes   [2]bool // as the first target of a leg, and as a failover target
 	failing bool    // LastResort allows some of its members
+	lost    bool    // a leg keeps its weight only while its own target counts, and then also widens to its failover targets
 }
 
 // stand returns the standing of a target. It is the same for all targets if there is no threshold.
@@ -107,6 +108,7 @@ func (d division) stand(of serviceIn, k knowledge) (s standing) {
 		return s
 	}
 	d.look, d.used = func(serviceIn) knowledge { return k }, nil
+	s.lost = k.lost
 	for i, first := range []bool{true, false} {
 		for _, l := range d.levels(of, first) {
 			s.takes[i], s.failing = s.takes[i] || d.takes(l), s.failing || len(l.resort) > 0
