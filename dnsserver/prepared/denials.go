@@ -11,8 +11,8 @@ import (
 // Empty results are not cached, so each DNS query runs the prepared query again. But on a far or busy path every such run ends after
 // Config.FarTimeout, and the name would be SERVFAIL for ever. So the cache remembers the last empty result, and uses it when a run is late.
 //
-// R1 forbids that use once the view has a later change of the service. A blocking query therefore watches the denial of a remote query,
-// so that the new result arrives together with that change.
+// R1 forbids that use once the view has a later change of the service. A blocking query therefore watches the denial of a remote query.
+// Its reply can still be a round trip or a lost packet behind the view. Until it arrives the denial is stale, as a result with instances is.
 
 // denial is the last result of a query without instances. It is immutable.
 type denial struct {
@@ -38,8 +38,8 @@ func (d *denial) covers(s Source) bool {
 	return s.Version == d.version || (s.Session == d.session && applied != 0 && s.Index <= applied)
 }
 
-// meanwhile returns the result for a DNS query that has found no cached result, and whose run is late. That is the remembered denial, or
-// the instances that have arrived during the wait.
+// meanwhile returns the result for a DNS query whose run is late. That is the remembered denial, or the cached instances, which a watch may
+// have delivered during the wait.
 func (c *Cache) meanwhile(k key) (_ authdns.Result, found bool) {
 	if e, _ := c.get(k); e != nil {
 		return e.result(!e.recent(c.cfg.Clock)), true
@@ -57,7 +57,8 @@ func (c *Cache) meanwhile(k key) (_ authdns.Result, found bool) {
 		return d.result(true), true
 	}
 	source := c.cfg.source(k.datacenter, d.answer.Service)
-	return d.result(!watched || !source.Current), d.covers(source)
+	followed, covered := watched && source.Current, d.covers(source)
+	return d.result(!followed || !covered), followed || covered
 }
 
 // watchDenial watches the denial of a remote query, if there is one and the limit allows. used is the time of the last DNS query. The

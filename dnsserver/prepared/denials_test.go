@@ -18,6 +18,7 @@ type farQuery struct {
 	*prepared.Cache
 	t             *testing.T
 	index, viewed atomic.Uint64 // of the service's last change, at the servers and in the view
+	session       atomic.Uint64 // of the view
 	filled        atomic.Bool
 	blocked       atomic.Int64
 	changed       chan struct{} // ends a blocking query
@@ -30,7 +31,8 @@ func newFarQuery(t *testing.T) *farQuery {
 	q.viewed.Store(1)
 	cfg := prepared.DefaultConfig()
 	cfg.Source = func(string, string) prepared.Source {
-		return prepared.Source{Current: true, Far: true, Version: q.viewed.Load(), Index: q.viewed.Load()}
+		session, index := q.session.Load(), q.viewed.Load()
+		return prepared.Source{Current: true, Far: true, Session: session, Version: session + index, Index: index}
 	}
 	q.Cache = prepared.New(cfg, q.fetch)
 	t.Cleanup(func() { _ = q.Close() }) // never fails
@@ -102,7 +104,9 @@ func TestDenialIsWatched(t *testing.T) {
 		q.expect("after its last instance", 10*time.Second, "empty")
 		q.index.Add(1)
 		q.viewed.Add(1)
-		q.expect("while only the view has a change", 3*time.Second, "error")
+		q.expect("while only the view has a change", 3*time.Second, "empty, stale")
+		q.session.Add(1)
+		q.expect("after the view has changed its server", 3*time.Second, "empty, stale")
 	})
 }
 
@@ -117,6 +121,26 @@ func TestWatchOfUnusedDenialEnds(t *testing.T) {
 			t.Errorf("%d blocking queries for an unused name, want 0", n)
 		}
 		q.expect("without a watch", 0, "empty, stale")
+	})
+}
+
+func TestWatchAnswersDuringTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newFarQuery(t)
+		q.change(true)
+		<-time.After(10 * time.Second)
+		q.viewed.Store(q.index.Add(1))
+		time.AfterFunc(300*time.Millisecond, func() { q.changed <- struct{}{} })
+		q.expect("while the watch is behind the view", 0, "filled")
+	})
+}
+
+func TestUnwatchedDenialEndsWithAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newFarQuery(t)
+		<-time.After(prepared.DefaultConfig().Idle + time.Minute)
+		q.viewed.Store(q.index.Add(1))
+		q.expect("without a watch", 0, "error")
 	})
 }
 

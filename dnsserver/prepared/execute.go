@@ -45,7 +45,8 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 	if drained != nil {
 		old = drained
 	}
-	if abandoned && old == nil && currentFar {
+	mayHaveArrived := old == nil || (old.watch != nil && !outdated)
+	if abandoned && currentFar && mayHaveArrived {
 		if result, found := c.meanwhile(k); found {
 			return result, nil
 		}
