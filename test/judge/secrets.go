@@ -82,3 +82,18 @@ func (w *world) watchSecrets(ctx context.Context, m *machine, dc model.Datacente
 		}
 	}
 }
+
+// missedTokens returns the client agents of an enrolled server whose DNS tokens were created while it had no leader, or just before.
+// The caller holds w.mu.
+func (w *world) missedTokens(server *machine) (missed model.Set) {
+	if !w.layout.Enrolled || server.agent.Store.LeaderID() != "" {
+		return 0
+	}
+	tokens := server.agent.Store.State().ACLs(nil)
+	for _, m := range w.machines {
+		if !m.Server && m.DC == server.DC && m.dnsSecret != "" && tokens.TokenBySecret(m.dnsSecret) == nil {
+			missed.Add(m.index)
+		}
+	}
+	return missed
+}

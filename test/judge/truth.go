@@ -218,6 +218,7 @@ func (w *world) observe(m *machine) model.Machine {
 	if s := m.agent.Store; s != nil {
 		seen.Leads, seen.HasLeader, seen.Empty = s.IsLeader(), s.LeaderID() != "", s.Index() == 0
 		seen.InContact = seen.HasLeader && s.CaughtUp() && s.LastContact() < contactLimit && s.Index() >= w.due[m.DC]
+		seen.Missed = w.missedTokens(m)
 	}
 	for _, to := range w.machines {
 		if to.agent == nil || to.frozen || w.cuts[cut{m, to, allPorts}] > 0 {

@@ -358,6 +358,8 @@ func exemptionPairs() map[Exemption][]pair {
 				s.Scenes[i].HasTokens[dc2], s.Scenes[i].Primary = false, [Datacenters]Datacenter{dc3, dc3, dc3}
 			}
 			s.says(x, remote, in2).Stale = true
+		}}, {client, s2, func(s *story, x float64) {
+			staleAfter(func(scene *Scene) { scene.Machines[s1].Missed.Add(int(x)) })(s, 50)
 		}}},
 		TriedFailover: {{s2, s3, func(s *story, x float64) {
 			s.cut(30, int(x))

@@ -182,6 +182,8 @@ func (n network) checks(server, agent int) bool {
 	switch {
 	case n.exempt(TokenRefused, !n.Machines[agent].Accepted[dc]), n.exempt(TokenUnchecked, n.Machines[server].Empty):
 		return false
+	case n.exempt(TokenUnchecked, n.Machines[server].Missed.Has(agent)):
+		return false
 	case n.exempt(SecretUnreplicated, n.Machines[agent].Unreplicated[dc]):
 		return false
 	case n.HasTokens[dc]:

@@ -145,6 +145,8 @@ type Machine struct {
 	Accepted [Datacenters]bool
 	// Unreplicated reports for each datacenter that it lacks the new secret of that token, while the primary has no leader.
 	Unreplicated [Datacenters]bool
+	// Missed are the client agents whose DNS token a server without a leader lacks. Such a token is local, so it can ask nobody for it.
+	Missed Set
 	// OldSecret reports that a new root has replaced the secret of that token, and that the agent has not taken the new one yet.
 	OldSecret bool
 }
