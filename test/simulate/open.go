@@ -22,10 +22,6 @@ type openPlan struct {
 
 // followOpen runs an open plan until it fails. It must break only promises that it records.
 func (c *campaign) followOpen(ctx context.Context, open openPlan) error {
-	if len(open.Breaks) == 0 {
-		c.say("%s is not replayed, because it has no Breaks", open.file)
-		return nil
-	}
 	plan, first := open.Plan, cmp.Or(c.schedule, open.Schedule, open.Seed, 1)
 	for i := range uint64(openSchedules) {
 		if plan.Schedule = first + i; c.threads {

@@ -2,17 +2,10 @@ package simulation
 
 import (
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"consul.internal/test/judge"
 )
-
-// isTooRare reports whether an open plan is not known to fail under most schedules, so that it cannot have Breaks yet.
-func isTooRare(file string) bool {
-	rare := []string{"branch-client-after-server-losses.json", "far-prepared-query.json", "stale-leg-after-two-crashes.json"}
-	return slices.Contains(rare, filepath.Base(file))
-}
 
 // TestPlansAreValid checks that each kept or open plan can be read and has a description, and that only open plans are expected to fail.
 func TestPlansAreValid(t *testing.T) {
@@ -26,7 +19,7 @@ func TestPlansAreValid(t *testing.T) {
 				t.Error(err)
 			} else if p.About == "" {
 				t.Errorf("%s has no About: name the broken promise, and its cause as far as known", file)
-			} else if open := filepath.Base(filepath.Dir(file)) == "open"; open != (len(p.Breaks) > 0) && !isTooRare(file) {
+			} else if open := filepath.Base(filepath.Dir(file)) == "open"; open != (len(p.Breaks) > 0) {
 				t.Errorf("%s has the Breaks %q: each open plan needs them, and no other plan may have them", file, p.Breaks)
 			}
 		}
