@@ -35,23 +35,40 @@ func (s keyAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 func (s keyAPI) get(w http.ResponseWriter, r *http.Request, key string) (any, error) {
-	opts, err := s.ReadOptions(r)
-	if err != nil {
-		return nil, err
-	}
-	if edge.Has(r, "keys") {
-		separator := cmp.Or(edge.Parameter(r, "separator"), edge.Parameter(r, "seperator")) // Consul still accepts its old spelling
-		return s.names(w, r, &rpc.KeyListRequest{ReadOptions: opts, Prefix: key, Separator: separator})
-	}
+	one, list, err := s.requestOf(r, key)
 	var out *rpc.EntriesReply
-	if edge.Has(r, "recurse") {
-		out, err = read(s.Base, w, r, rpc.KeyList, &rpc.KeyListRequest{ReadOptions: opts, Prefix: key})
-	} else {
-		out, err = read(s.Base, w, r, rpc.KeyGet, &rpc.KeyGetRequest{ReadOptions: opts, Key: key})
+	switch {
+	case err != nil:
+	case one != nil:
+		out, err = read(s.Base, w, r, rpc.KeyGet, one)
+	case edge.Has(r, "keys"):
+		return s.names(w, r, list)
+	default:
+		out, err = read(s.Base, w, r, rpc.KeyList, list)
 	}
 	if err != nil {
 		return nil, err
 	}
+	return s.entries(w, r, out)
+}
+
+// requestOf returns the request for one key, or else the one for a prefix. It is a function of its own, so that its large frame is not
+// on the stack of blocking queries.
+func (s keyAPI) requestOf(r *http.Request, key string) (*rpc.KeyGetRequest, *rpc.KeyListRequest, error) {
+	opts, err := s.ReadOptions(r)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case edge.Has(r, "keys"):
+		separator := cmp.Or(edge.Parameter(r, "separator"), edge.Parameter(r, "seperator")) // Consul still accepts its old spelling
+		return nil, &rpc.KeyListRequest{ReadOptions: opts, Prefix: key, Separator: separator}, nil
+	case edge.Has(r, "recurse"):
+		return nil, &rpc.KeyListRequest{ReadOptions: opts, Prefix: key}, nil
+	}
+	return &rpc.KeyGetRequest{ReadOptions: opts, Key: key}, nil, nil
+}
+
+func (s keyAPI) entries(w http.ResponseWriter, r *http.Request, out *rpc.EntriesReply) (any, error) {
 	if len(out.Entries) == 0 {
 		return missing(w)
 	}

@@ -153,14 +153,14 @@ func (q *Limiter) report(method string, from netip.Addr, kind string, mode Mode,
 }
 
 // Caller wraps next so that its calls are subject to q's limits.
-func (q *Limiter) Caller(next rpc.Caller) rpc.Caller { return caller{q, next} }
+func (q *Limiter) Caller(next rpc.Caller) rpc.Caller { return &caller{q, next} }
 
 type caller struct {
 	q    *Limiter
 	next rpc.Caller
 }
 
-func (c caller) Call(ctx context.Context, method string, in, out any) error {
+func (c *caller) Call(ctx context.Context, method string, in, out any) error {
 	if err := c.q.Allow(ctx, method, in); err != nil {
 		return err
 	}

@@ -40,14 +40,14 @@ func (o *OutgoingLimiter) Reload(perSecond float64, burst int) {
 }
 
 // Caller wraps next so that its calls are subject to o's limit.
-func (o *OutgoingLimiter) Caller(next rpc.Caller) rpc.Caller { return limitedCaller{o, next} }
+func (o *OutgoingLimiter) Caller(next rpc.Caller) rpc.Caller { return &limitedCaller{o, next} }
 
 type limitedCaller struct {
 	o    *OutgoingLimiter
 	next rpc.Caller
 }
 
-func (c limitedCaller) Call(ctx context.Context, method string, in, out any) error {
+func (c *limitedCaller) Call(ctx context.Context, method string, in, out any) error {
 	if !c.o.limit.Load().rate.Allow(time.Now()) {
 		c.o.metrics.Counter(metrics.ClientRPCExceeded).Inc()
 		return fault.Newf(fault.RateLimited, "RPC rate limit exceeded")
