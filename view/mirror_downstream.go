@@ -83,6 +83,15 @@ func (d *downstream) indexChanged(reset bool, added, removed []uint64) {
 	}
 }
 
+// indexSuspended marks the subscriptions to the name index as unconfirmed, until indexChanged has a current one.
+func (d *downstream) indexSuspended() {
+	for s := range d.sessions {
+		if sub := s.subscriptions[Subject{Kind: KindIndex}]; sub != nil {
+			sub.doubt()
+		}
+	}
+}
+
 // indexEnded reports whether the mirror has no name index and is not waiting for a server to send it.
 func (d *downstream) indexEnded() bool {
 	e := d.index.entry

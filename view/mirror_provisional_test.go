@@ -1,6 +1,7 @@
 package view_test
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -195,5 +196,32 @@ func TestFirstLookupAfterRestore(t *testing.T) {
 		time.Sleep(time.Minute)
 		want(t, "the copy", copyOf(branch), "current 1")
 		want(t, "behind the relay", say(branch, t, "db"), "db: a/d")
+	})
+}
+
+// TestChangeDuringRenewal changes the catalog while the Asks with a new secret are on their way. The server's events still belong to the
+// former Asks, so its heartbeats must not confirm what those events would have changed (R1, R3).
+func TestChangeDuringRenewal(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newFarSite(t)
+		want(t, "at first", say(s.client, t, "web"), "web: a/w b/w")
+		time.Sleep(5 * time.Second)
+		s.far.count(func() { s.far.lag = 4 * time.Second })
+		s.server.SetToken(view.Token{Secret: "renewed", Renewed: true})
+		s.origin.apply(6, gone("a", "w"), set("a", "n", "new", ""))
+		time.Sleep(3 * time.Second)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		for name, m := range map[string]*view.Mirror{"server": s.server, "client agent": s.client} {
+			if web, st, _ := m.Service(ended, "", "web"); web == nil || !st.Stale {
+				t.Errorf("the %s has web as %+v with %+v, want its last known answer as stale", name, web, st)
+			}
+			if added, st, err := m.Service(ended, "", "new"); added == nil && err == nil && !st.Stale {
+				t.Errorf("the %s denies the new service with %+v", name, st)
+			}
+		}
+		s.far.count(func() { s.far.lag = 0 })
+		time.Sleep(time.Minute)
+		want(t, "after the Asks", say(s.client, t, "web")+", "+say(s.client, t, "new"), "web: b/w, new: a/n")
 	})
 }

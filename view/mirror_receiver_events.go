@@ -43,8 +43,12 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 	if r.reach.answers(e) {
 		return nil, r.reach.handle(r.upstream, e)
 	}
-	if en == nil || en.seq == 0 || en.seq != e.Seq {
-		return nil, nil // the event belongs to a superseded Ask
+	if en == nil {
+		return nil, nil
+	}
+	if en.seq == 0 || en.seq != e.Seq {
+		r.discard(en)
+		return nil, nil
 	}
 	en.noWait = false
 	if e.Unknown {

@@ -51,3 +51,17 @@ func (t *entryTable) suspendArriving() {
 		}
 	}
 }
+
+// discard records that an event of a superseded Ask for e was not applied. Heartbeats vouch for that event, so they must not confirm e until
+// the next Ask is answered. That takes seconds on a far path with losses, as after a new secret.
+func (r *receiver) discard(e *entry) {
+	switch x := r.index; {
+	case !e.subscribed.Load(), r.entries.isProvisional(e):
+	case e != x.entry:
+		r.entries.suspend(e)
+	case x.absent != nil:
+		x.absent = x.absent.lastKnown()
+		x.publish()
+		r.downstream.indexSuspended()
+	}
+}
