@@ -15,7 +15,7 @@ EXHAUSTIVE += RaftRecover
 SPACE := $(subst ,, )
 EXHAUSTIVE_NAMES    = Test($(subst $(SPACE),|,$(strip $(EXHAUSTIVE))))
 EXHAUSTIVE_PATTERN  = ^$(EXHAUSTIVE_NAMES)$$
-QUICK_PACKAGES      = $(filter-out $(SCENARIOS)/%,$(patsubst $(CURDIR)/%,./%,$(shell $(GO) list -find -f '{{.Dir}}' ./...)))
+QUICK_PACKAGES      = $(filter-out $(SCENARIOS) $(SCENARIOS)/%,$(patsubst consul.internal/%,./%,$(shell $(GO) list -e -find ./...)))
 EXHAUSTIVE_PACKAGES = $(sort $(dir $(shell grep -lE '^func $(EXHAUSTIVE_NAMES)\b' $(wildcard $(QUICK_PACKAGES:=/*_test.go)))))
 
 # QUICK is set unless the user has chosen packages.

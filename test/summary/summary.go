@@ -55,8 +55,13 @@ func summarize(events io.Reader, out, later io.Writer, o options) error {
 		fmt.Fprintln(out, line)
 	}
 	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", s.passed, len(s.failed), len(s.skips.tests))
+	if len(s.failed) > 0 { // a TestMain can hide that from the exit code of go test
+		return errFailed
+	}
 	return nil
 }
+
+var errFailed = errors.New("some tests have failed")
 
 func (s *summary) add(e event) {
 	if s.running[e.Package] == nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -37,7 +38,7 @@ func TestSummarize(t *testing.T) {
 		"failed: b TestBad\n    b_test.go:5: got 1, want 2\nfailed: c\n" +
 		"1 passed, 2 failed, 1 skipped\n"
 	var got strings.Builder
-	if err := summarize(strings.NewReader(events), &got, io.Discard, options{}); err != nil || got.String() != want {
+	if err := summarize(strings.NewReader(events), &got, io.Discard, options{}); !errors.Is(err, errFailed) || got.String() != want {
 		t.Errorf("%v, got:\n%s\nwant:\n%s", err, &got, want)
 	}
 }
