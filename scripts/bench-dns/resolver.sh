@@ -52,12 +52,15 @@ resolves() { ask "$1" "-w 32" 0.1 first 0 | grep -q ' 1.0 records'; }
 resident() { awk '$1 == "RssAnon:" { print $2 * 1024 }' "/proc/${pid[$1]}/status"; }
 stop() { kill "${pid[$1]}" && wait "${pid[$1]}" || true; }
 
-# fill starts a resolver, asks it once for each name, and prints by how much it has grown for each.
-fill() {
-	local before line
+restart() {
 	[ -z "${pid[$1]:-}" ] || stop "$1"
 	"start_$1"
 	until_true 60 resolves "$1"
+}
+# fill starts a resolver, asks it once for each name, and prints by how much it has grown for each.
+fill() {
+	local before line
+	restart "$1"
 	before=$(resident "$1")
 	line=$(ask "$1" "-w 64 -e" 300 h%d $cached)
 	shown "memory: $1" echo "$((($(resident "$1") - before) / cached)) bytes | ${line##*|}"
@@ -78,7 +81,10 @@ compare memory
 medians 1 "bytes of resident memory for each of $cached cached names"
 
 for ((r = 1; r <= rounds * 3; r++)); do turns cached "" h%d $cached; done
-for ((r = 1; r <= rounds * 3; r++)); do turns uncached "-w 64 -e" "u%d.round$r" 1000000000; done
+for ((r = 1; r <= rounds * 3; r++)); do
+	[ -z "${pid[dnsmasq]:-}" ] || restart dnsmasq # with a full cache it loses most queries
+	turns uncached "-w 64 -e" "u%d.round$r" 1000000000
+done
 compare cached
 compare uncached
 medians 1 "us of CPU a query"
