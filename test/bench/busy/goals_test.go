@@ -49,18 +49,6 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestStolenTime(t *testing.T) {
-	before := parseSteal("cpu  0 0 0 0 0 0 0 30 0 0\ncpu0 1 2 3 4 5 6 7 10 0 0\ncpu1 1 2 3 4 5 6 7 20 0 0\nintr 1 2 3 4 5 6 7 8\n")
-	after := parseSteal("cpu  0 0 0 0 0 0 0 37 0 0\ncpu0 9 9 9 9 9 9 9 15 0 0\ncpu1 9 9 9 9 9 9 9 22 0 0\nintr 1 2 3 4 5 6 7 99\n")
-	for longest, stalls := range map[time.Duration]int{150 * time.Millisecond: 0, 151 * time.Millisecond: 1} {
-		s := sample{dns: tallies{atServer: {Late: 3, Max: longest}}}
-		s.dns[atServer].discount(after.since(before))
-		if got := judge(setting{}, load{}, summarize([]sample{s}), nil); len(got.stalls) != stalls || len(got.misses) != 1-stalls {
-			t.Errorf("an answer after %v with 50 ms stolen: judge gives %+v, want %d stalls, or else a miss", longest, got, stalls)
-		}
-	}
-}
-
 func TestConclude(t *testing.T) {
 	one := []string{"one"}
 	for _, c := range []struct {

@@ -45,20 +45,13 @@ func (b *bench) measure(c *cluster, l load, nsd netip.AddrPort, round int) (s sa
 	if err != nil {
 		return s, err
 	}
-	stolenBefore, err := readSteal()
-	if err != nil {
-		return s, err
-	}
 	s.rate = t.run(b.length, b.finish || l.finish)
-	stolen, err := readSteal()
-	if err := errors.Join(err, p.stopSending(), awaitProfiles(), settle(c.agents)); err != nil {
+	if err := errors.Join(p.stopSending(), awaitProfiles(), settle(c.agents)); err != nil {
 		return s, err
 	}
 	if s.dns, err = p.collect(); err != nil {
 		return s, err
 	}
-	s.dns[atServer].discount(stolen.since(stolenBefore))
-	s.dns[atClient].discount(stolen.since(stolenBefore))
 	c.firstQueries += s.dns[first].Sent
 
 	s.failed = int(t.failed.Load())

@@ -45,8 +45,6 @@ func (id streamID) rate() float64 {
 type tally struct {
 	Sent, Lost, Wrong, ServFail, Late, Stale int
 	P99, Max                                 time.Duration
-
-	Stolen int // late answers that the host of a virtual machine may have caused; see discount
 }
 
 // A stream asks one server at a fixed rate, whatever comes back.

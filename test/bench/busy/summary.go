@@ -39,7 +39,6 @@ func sum(all ...tally) (total tally) {
 		total.Wrong += t.Wrong
 		total.ServFail += t.ServFail
 		total.Late += t.Late
-		total.Stolen += t.Stolen
 		total.Stale += t.Stale
 		total.Max = max(total.Max, t.Max)
 	}
