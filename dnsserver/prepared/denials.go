@@ -11,8 +11,8 @@ import (
 // Empty results are not cached, so each DNS query runs the prepared query again. But on a far or busy path every such run ends after
 // Config.FarTimeout, and the name would be SERVFAIL for ever. So the cache remembers the last empty result, and uses it when a run is late.
 //
-// R1 forbids that use once the view has a later change of the service. A blocking query therefore watches the denial of a remote query.
-// Its reply can still be a round trip or a lost packet behind the view. Until it arrives the denial is stale, as a result with instances is.
+// A blocking query watches the denial of a remote query. Its reply can be a round trip or a lost packet behind the view, and until it
+// arrives the denial is stale, as a result with instances is. Without a watch, a later change of the service ends the denial (R1).
 
 // denial is the last result of a query without instances. It is immutable.
 type denial struct {
