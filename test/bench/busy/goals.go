@@ -49,6 +49,7 @@ func (v *verdict) judgeKnownNames(where string, t tally, limit time.Duration, ma
 	v.faults = appendCount(v.faults, t.Lost, "queries lost "+where)
 	v.faults = appendCount(v.faults, t.Wrong, "wrong answers "+where)
 	v.stalls = appendCount(v.stalls, t.Late, "late answers "+where)
+	v.misses = appendCount(v.misses, t.Paused, "answers "+where+" were late because a core had paused")
 	if t.Stale > mayBeStale {
 		v.misses = appendCount(v.misses, t.Stale, "stale answers "+where)
 	}

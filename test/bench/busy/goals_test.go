@@ -49,6 +49,27 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+func TestOnlyAPauseDuringTheQueryExcusesIt(t *testing.T) {
+	between := func(from, to int64) span { return span{time.UnixMilli(from), time.UnixMilli(to)} }
+	s := &stream{late: []span{between(1000, 1130)}}
+	for _, c := range []struct {
+		name   string
+		pauses []span
+		late   int
+	}{
+		{"no pause", nil, 1},
+		{"pauses before and after", []span{between(800, 1000), between(1130, 1400)}, 1},
+		{"a pause that explains too little", []span{between(900, 1029)}, 1},
+		{"the same pause on two cores", []span{between(1000, 1020), between(1000, 1020)}, 1},
+		{"a pause that explains the excess", []span{between(1100, 1200)}, 0},
+	} {
+		got := judge(setting{}, load{}, summarize([]sample{{dns: tallies{atServer: s.result(c.pauses)}}}), nil)
+		if len(got.stalls) != c.late || len(got.misses) != 1-c.late {
+			t.Errorf("%s: judge gives %+v, want %d stalls, or else a miss", c.name, got, c.late)
+		}
+	}
+}
+
 func TestConclude(t *testing.T) {
 	one := []string{"one"}
 	for _, c := range []struct {

@@ -23,9 +23,9 @@ type options struct {
 	generator       string
 	list            bool
 
-	// The program sets these two when it starts itself.
-	workDir string
-	prober  bool
+	// The program sets these when it starts itself.
+	workDir          string
+	prober, sentinel bool
 }
 
 func main() {
@@ -43,6 +43,7 @@ func main() {
 	flag.BoolVar(&o.list, "list", false, "describe the settings and loads")
 	flag.StringVar(&o.workDir, "work-dir", "", "internal: run inside the namespaces, with this `folder`")
 	flag.BoolVar(&o.prober, "prober", false, "internal: run as the prober")
+	flag.BoolVar(&o.sentinel, "sentinel", false, "internal: run as a sentinel")
 	flag.Parse()
 
 	err := run(o)
@@ -62,6 +63,8 @@ func run(o options) error {
 		return nil
 	case o.prober:
 		return runProber(os.Stdin, os.Stdout)
+	case o.sentinel:
+		return runSentinel(os.Stdin, os.Stdout)
 	case o.current == "":
 		return errors.New("name the binary to judge with -current")
 	case o.rounds < 1 || o.length <= 0:

@@ -41,19 +41,24 @@ type prober struct {
 	out *json.Decoder
 }
 
-func startProber(order probeOrder) (*prober, error) {
-	p := &prober{cmd: exec.Command("/proc/self/exe", "-prober")}
-	p.cmd.Env = append(os.Environ(), "GOGC=off", "GOMAXPROCS=4")
-	p.cmd.Stderr = os.Stderr
-	out, err := p.cmd.StdoutPipe()
+// startPiped starts a process, and returns its input and its output.
+func startPiped(cmd *exec.Cmd) (io.WriteCloser, *json.Decoder, error) {
+	cmd.Stderr = os.Stderr
+	out, err := cmd.StdoutPipe()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	p.out = json.NewDecoder(out)
-	if p.in, err = p.cmd.StdinPipe(); err != nil {
-		return nil, err
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, nil, err
 	}
-	if err := p.cmd.Start(); err != nil {
+	return in, json.NewDecoder(out), cmd.Start()
+}
+
+func startProber(order probeOrder) (p *prober, err error) {
+	p = &prober{cmd: exec.Command("/proc/self/exe", "-prober")}
+	p.cmd.Env = append(os.Environ(), "GOGC=off", "GOMAXPROCS=4")
+	if p.in, p.out, err = startPiped(p.cmd); err != nil {
 		return nil, err
 	}
 	if err := json.NewEncoder(p.in).Encode(order); err != nil {
@@ -90,6 +95,10 @@ func runProber(in io.Reader, out io.Writer) error {
 		}
 		streams = append(streams, s)
 	}
+	sentinels, err := startSentinels()
+	if err != nil {
+		return err
+	}
 	time.Sleep(20 * time.Millisecond) // The kernel turns its time stamps on in the background.
 	if err := output.Encode(true); err != nil {
 		return err
@@ -109,7 +118,16 @@ func runProber(in io.Reader, out io.Writer) error {
 
 	send(slices.Clone(streams), &stopped)
 	wg.Wait()
-	return output.Encode(awaitAnswers(streams))
+	awaitAnswers(streams)
+	pauses, err := collectPauses(sentinels)
+	if err != nil {
+		return err
+	}
+	var t tallies
+	for _, s := range streams {
+		t[s.id] = s.result(pauses)
+	}
+	return output.Encode(t)
 }
 
 // send sends the queries of all streams until stopped is set. The order is random, so that no server is always asked first.
@@ -136,16 +154,13 @@ func readAll(streams []*stream) {
 	}
 }
 
-// awaitAnswers gives outstanding queries another five seconds, and returns the results. An agent that waits for a core
-// looks idle, and its late answers must not count as lost.
-func awaitAnswers(streams []*stream) (t tallies) {
+// awaitAnswers gives outstanding queries another five seconds. An agent that waits for a core looks idle, and its late answers
+// must not count as lost.
+func awaitAnswers(streams []*stream) {
 	for end := time.Now().Add(5 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		readAll(streams)
-		for _, s := range streams {
-			t[s.id] = s.result()
-		}
-		if time.Now().After(end) || !slices.ContainsFunc(t[:], func(t tally) bool { return t.Lost > 0 }) {
-			return t
+		if time.Now().After(end) || !slices.ContainsFunc(streams, func(s *stream) bool { return s.result(nil).Lost > 0 }) {
+			return
 		}
 	}
 }

@@ -44,6 +44,7 @@ func (id streamID) rate() float64 {
 // A tally is the result of a stream. The times cover only the queries that were answered.
 type tally struct {
 	Sent, Lost, Wrong, ServFail, Late, Stale int
+	Paused                                   int // answers that were late only because a core had paused; Late does not count them
 	P99, Max                                 time.Duration
 }
 
@@ -57,6 +58,7 @@ type stream struct {
 	mu      sync.Mutex
 	pending map[uint16]query
 	times   []time.Duration
+	late    []span
 	tally   tally
 }
 
@@ -170,7 +172,7 @@ func (s *stream) note(reply []byte, arrived time.Time) {
 	took := arrived.Sub(q.sent)
 	s.times = append(s.times, took)
 	if took > lateLimit {
-		s.tally.Late++
+		s.late = append(s.late, span{q.sent, arrived})
 	}
 	if a.stale {
 		s.tally.Stale++
@@ -186,11 +188,18 @@ func (s *stream) note(reply []byte, arrived time.Time) {
 }
 
 // result returns the tally. The queries that are still unanswered count as lost.
-func (s *stream) result() tally {
+func (s *stream) result(pauses []span) tally {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.tally
 	t.Lost = t.Sent - len(s.times)
+	for _, wait := range s.late {
+		if wait.outlasts(lateLimit, pauses) {
+			t.Late++
+		} else {
+			t.Paused++
+		}
+	}
 	t.P99, t.Max = percentiles(s.times)
 	return t
 }

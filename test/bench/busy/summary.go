@@ -39,6 +39,7 @@ func sum(all ...tally) (total tally) {
 		total.Wrong += t.Wrong
 		total.ServFail += t.ServFail
 		total.Late += t.Late
+		total.Paused += t.Paused
 		total.Stale += t.Stale
 		total.Max = max(total.Max, t.Max)
 	}
