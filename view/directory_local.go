@@ -25,6 +25,8 @@ type State struct {
 	Cluster string        // the raft cluster of Index; only a Mirror sets it
 	Stale   bool          // the view has lost its source, so the answer may be outdated
 	Age     time.Duration // time since the answer was last confirmed
+	// Vanished is set by a Mirror for a name that does not exist. If the name has existed, it was removed at this index or earlier.
+	Vanished uint64
 	// Session identifies the session that keeps the answer current (see Validity), or is 0 if there
 	// is none.
 	Session uint64

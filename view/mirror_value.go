@@ -64,6 +64,9 @@ func (v *value) state(now time.Time, limit time.Duration) State {
 		age = max(age, time.Since(v.learned))
 	}
 	st := State{Index: v.position.Index, Cluster: v.position.Cluster, Age: age, Stale: age > limit}
+	if v.absent() {
+		st.Vanished = v.changed
+	}
 	if v.session != nil {
 		st.Session, st.From = v.session.id, v.session.peer
 	}

@@ -40,6 +40,14 @@ type Source struct {
 	// outdated.
 	Version uint64
 	Index   uint64 // raft index of the service's last change
+	// Vanished is view.State.Vanished. A service that has come and gone leaves Version as it was.
+	Vanished uint64
+}
+
+// confirms reports whether the view has no change that the entry's instances may lack.
+func (s Source) confirms(e *entry) bool {
+	applied := e.answer.Applied.Index
+	return s.Version == e.version && (applied == 0 || s.Vanished <= applied)
 }
 
 // versionOf returns s.Version, or 0 if the view has a change that the answer lacks. A slow path can delay an answer for seconds.

@@ -26,11 +26,11 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 	} else {
 		source = c.cfg.source(k.datacenter, old.answer.Service)
 		switch {
-		case old.watch != nil && (source.Version == old.version || old.recent(clock)):
+		case old.watch != nil && (source.confirms(old) || old.recent(clock)):
 			return old.result(!source.Current), nil
 		case time.Since(old.failed) < c.cfg.RetryAfter:
 			return old.result(true), nil
-		case old.overdue > 0 && (source.Version == old.version || !source.Current):
+		case old.overdue > 0 && (source.confirms(old) || !source.Current):
 			return old.result(!old.keepsUp(clock)), nil
 		}
 		r.version = source.Version
@@ -39,14 +39,14 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 	if !c.start(r) {
 		c.perform(ctx, r)
 	}
-	currentFar, currentLocal := source.Far && source.Current, source.Local && source.Current
-	c.await(ctx, r, currentFar || (old == nil && (source.Far || currentLocal)))
+	far := source.Far && (source.Current || old == nil)
+	c.await(ctx, r, far || (old == nil && source.Local && source.Current))
 	abandoned, outdated, drained := c.abandon(r)
 	if drained != nil {
 		old = drained
 	}
 	mayHaveArrived := old == nil || (old.watch != nil && !outdated)
-	if abandoned && currentFar && mayHaveArrived {
+	if abandoned && far && mayHaveArrived {
 		if result, found := c.meanwhile(k); found {
 			return result, nil
 		}

@@ -57,7 +57,9 @@ func (q *Servers) source(datacenter, service string) Source {
 	if service == "" {
 		return s
 	}
-	if svc, own, _ := q.Views.Service(ctx, datacenter, service); svc != nil {
+	svc, own, _ := q.Views.Service(ctx, datacenter, service)
+	s.Vanished = own.Vanished
+	if svc != nil {
 		s.Version, s.Index = s.Version+svc.Index, svc.Index
 		s.Current = s.Current && !own.Stale // svc.Index may miss changes until the new session has confirmed it
 	}
