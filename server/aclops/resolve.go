@@ -35,7 +35,7 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	switch {
 	case token == nil && s.deps.Primary != nil && !s.IsPrimary() && !in.FromRemote:
 		said, err := s.deps.Primary.Resolved(ctx, secret)
-		if err := cmp.Or(s.Blocked(secret), err); err != nil {
+		if err := cmp.Or(s.Blocked(secret), s.PrimaryVerdict(err)); err != nil {
 			// Blocked is checked again, because the primary's reply may have linked the secret to a blocked accessor ID.
 			return nil, err
 		}

@@ -3,6 +3,7 @@ package authz
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -208,11 +209,20 @@ func (r *Authorizer) authenticateAtPrimary(ctx context.Context, secret string) (
 	}
 	b, err := r.primary.Principal(context.WithoutCancel(ctx), secret) // Principal has its own timeout
 	// The reply may have revealed a blocked accessor ID.
-	if err := cmp.Or(r.Blocked(secret), err); err != nil {
+	if err := cmp.Or(r.Blocked(secret), r.PrimaryVerdict(err)); err != nil {
 		return nil, err
 	}
 	token := &acl.Token{AccessorID: b.Accessor, SecretID: secret, Name: b.Name, ExpirationTime: b.Ends}
 	return &Identity{token, b.Authorizer, b.Rules, b.Policies(), b.Remote}, nil
+}
+
+// PrimaryVerdict returns the error for a secret that the primary datacenter has resolved with err. The primary does not know local tokens,
+// so its refusal proves nothing until this server has its own data.
+func (r *Authorizer) PrimaryVerdict(err error) error {
+	if errors.Is(err, fault.UnknownToken) && r.store.AwaitsData() {
+		return fault.Newf(fault.NoLeader, "No cluster leader")
+	}
+	return err
 }
 
 // Principal resolves a token secret for this agent's DNS and HTTP servers.

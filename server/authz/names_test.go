@@ -42,6 +42,9 @@ func TestNameFilterAwaitsData(t *testing.T) {
 			if _, err := r.NameFilter(t.Context(), "secret"); !errors.Is(err, fault.NoLeader) {
 				t.Errorf("the primary says %q: got %v, want the kind %v", primarySays, err, fault.NoLeader)
 			}
+			if _, err := r.Authenticate(t.Context(), "secret"); errors.Is(err, fault.UnknownToken) {
+				t.Errorf("the primary says %q: Authenticate = %v, want no refusal of the token", primarySays, err)
+			}
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package answers_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -9,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"consul.internal/internal/fault"
 	"consul.internal/model/query"
+	"consul.internal/rpc"
 	"consul.internal/test/harness"
 	"consul.internal/test/lab"
 )
@@ -73,6 +76,31 @@ func TestEmptyServerRefusesNoToken(t *testing.T) {
 		}
 		s.Eventually(10*time.Second, "the empty server has joined", reads)
 		s.Consistently(10*time.Second, "without a leader", reads)
+	})
+}
+
+// TestEmptyServerRefusesNoLocalToken does the same in a secondary datacenter, with a token that the primary does not know.
+func TestEmptyServerRefusesNoLocalToken(t *testing.T) {
+	lab.WithPromotable(t, "1s1 2s1 2s2 2s3", lab.Promotable, func(s *lab.Sites) {
+		const secret = "7d1f0c52-3b0e-4a55-9a3c-6f2d8e41b7a9"
+		status, body := s.Nodes["2s1"].Send(lab.RootToken, `PUT /v1/acl/token {"Local": true, "SecretID": "`+secret+`"}`)
+		if status != http.StatusOK {
+			s.T.Fatalf("creating a local token = %d %s, want 200", status, body)
+		}
+		s.Settle()
+		s.Down("2s2", "2s3")
+		s.Eventually(10*time.Second, "the quorum is lost", leaderless(s, "2s1"))
+		harness.Must(s.T, os.RemoveAll(s.Nodes["2s3"].Dir()))
+		s.Up("2s3")
+		resolves := func() error {
+			_, err := rpc.Call(s.T.Context(), s.Nodes["2s3"].Caller, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}})
+			if err != nil && !errors.Is(err, fault.NoLeader) {
+				return fmt.Errorf("resolving the local token: got %w, want its rights or the kind %v", err, fault.NoLeader)
+			}
+			return nil
+		}
+		s.Eventually(10*time.Second, "the empty server has joined", resolves)
+		s.Consistently(20*time.Second, "without a leader", resolves)
 	})
 }
 
