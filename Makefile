@@ -12,7 +12,7 @@ BINARY  := $(BUILD)/consul
 REVISION   := $(shell git rev-parse HEAD 2>/dev/null)
 BUILDDATE  := $(shell TZ=UTC git log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd 2>/dev/null)
 VERSIONPKG := consul.internal/internal/version
-LDFLAGS := -s -w $(if $(REVISION),-X $(VERSIONPKG).Revision=$(REVISION) -X $(VERSIONPKG).BuildDate=$(BUILDDATE))
+LDFLAGS := -s -w $(if $(REVISION),-X $(VERSIONPKG).revision=$(REVISION) -X $(VERSIONPKG).buildDate=$(BUILDDATE))
 
 # Everything but make race works without cgo.
 export CGO_ENABLED ?= 0
@@ -42,14 +42,16 @@ help-all: ## list all targets: more tests, benchmarks and binaries, and each NAM
 build: ## build the stripped, static binary build/consul
 	$(GO) build -ldflags '$(LDFLAGS)' -o $(BINARY) ./cmd/consul
 
-run: build ## start an agent with the sample services until Ctrl-C
+run: build ## start dc1 and dc2 from configs/samples until Ctrl-C, and look up a name across
 	@scripts/run.sh $(BINARY) $(BUILD)/run
 
-demo: build ## run two datacenters on loopback until Ctrl-C, and ask a name across (SERVERS in each, default 3)
+demo: build ## run two larger datacenters with steering and the mesh until Ctrl-C (SERVERS in each, default 3)
 	@scripts/demo.sh $(BINARY) $(BUILD)/demo
 
-packages: build discover kubernetes ## make a .deb, an .rpm and an archive for this machine in build/packages (VERSION)
-	GO=$(GO) scripts/packages.sh $(BINARY) $(BUILD)
+# HELPERS are the programs beside consul in the packages: discover for cloud auto-join, and kubernetes. Each takes minutes to build.
+HELPERS ?= discover kubernetes
+packages: build $(HELPERS) ## make a .deb, an .rpm and an archive in build/packages (VERSION; HELPERS= packs only consul)
+	GO=$(GO) HELPERS='$(HELPERS)' scripts/packages.sh $(BINARY) $(BUILD)
 
 docs: ## write the pages in docs/reference out of the code
 	$(GO) test -count=1 -run '^TestReference$$' ./cmd/consul ./internal/metrics ./model/condition -args -write

@@ -30,7 +30,7 @@ func (p process) Self() httpapi.Self {
 		Config: map[string]any{
 			"Datacenter": s.Node.Datacenter, "PrimaryDatacenter": d.primary(),
 			"NodeName": s.Node.Name, "NodeID": d.nodeID, "Server": s.Server.Enabled,
-			"Revision": version.Revision, "Version": version.Version, "BuildDate": version.BuildDate,
+			"Revision": version.Revision(), "Version": version.Version, "BuildDate": version.BuildDate(),
 		},
 		DebugConfig: debugconfig.Of(d.withSecurityOf(d.latest.Load()), d.nodeID),
 		Coord:       d.pools.Coordinate(),
@@ -57,7 +57,7 @@ func (p process) stats() map[string]map[string]string {
 			"checks": strconv.Itoa(len(checks)), "services": strconv.Itoa(len(d.local.Services())),
 		},
 		"build": {
-			"prerelease": "", "revision": version.Revision,
+			"prerelease": "", "revision": version.Revision(),
 			"version": version.API, "version_metadata": version.Release,
 		},
 		"consul": {"server": strconv.FormatBool(s.Server.Enabled),

@@ -46,7 +46,7 @@ func (s agentAPI) self(http.ResponseWriter, *http.Request) (any, error) {
 }
 
 func (s agentAPI) version(http.ResponseWriter, *http.Request) (any, error) {
-	return struct{ SHA, BuildDate, HumanVersion, FIPS string }{version.Revision, version.BuildDate, version.Version, ""}, nil
+	return struct{ SHA, BuildDate, HumanVersion, FIPS string }{version.Revision(), version.BuildDate(), version.Version, ""}, nil
 }
 
 // reload reloads the configuration. The response is empty, as in Consul, unless the client asks

@@ -1,6 +1,7 @@
 #!/bin/bash
 # stage.sh BINARY DIR: lays out below DIR what an installation has below /usr, and install.sh beside it. The packages, the
 # archives and make install all take their files from here. If BINARY cannot run on this machine, NATIVE names one that can.
+# HELPERS lists the helper programs to include if they have been built; the default is all of them.
 set -euo pipefail
 umask 022
 binary=$(realpath "$1") dir=$(realpath -m "$2") native=$(realpath "${NATIVE:-$1}")
@@ -10,7 +11,7 @@ cd "$(dirname "$0")/.."
 put() { install -D -m 0644 -t "$dir/$1" "${@:2}"; }
 
 install -D "$binary" "$dir/bin/consul"
-for extra in discover kubernetes; do
+for extra in ${HELPERS-discover kubernetes}; do
 	if [ -e "$binary-$extra" ]; then install "$binary-$extra" "$dir/bin/consul-$extra"; fi
 done
 install packaging/install.sh "$dir/"

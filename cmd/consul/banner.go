@@ -33,7 +33,7 @@ func banner(s *configs.Settings, nodeID string) string {
 	}
 	b.WriteString("==> Starting Consul agent...\n")
 	line("Version", "'%s'", version.Version)
-	line("Build Date", "'%s'", version.BuildDate)
+	line("Build Date", "'%s'", version.BuildDate())
 	line("Node ID", "'%s'", nodeID)
 	line("Node name", "'%s'", s.Node.Name)
 	line("Datacenter", "'%s' (Segment: '%s')", s.Node.Datacenter, segment)

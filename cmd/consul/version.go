@@ -18,10 +18,10 @@ const (
 func versionText() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Consul v%s\n", version.Version)
-	if version.Revision != "" {
-		fmt.Fprintf(&b, "Revision %s\n", version.Revision)
+	if version.Revision() != "" {
+		fmt.Fprintf(&b, "Revision %s\n", version.Revision())
 	}
-	fmt.Fprintf(&b, "Build Date %s\n", version.BuildDate)
+	fmt.Fprintf(&b, "Build Date %s\n", version.BuildDate())
 	fmt.Fprintf(&b, "Protocol %d spoken by default, understands %d to %d (agent will automatically use protocol >%d when speaking to compatible agents)\n",
 		protocolDefault, protocolMin, protocolMax, protocolDefault)
 	return b.String()
@@ -43,7 +43,7 @@ func versionCommand(a *command.App) *command.Command {
 				Version, Revision, Prerelease, BuildDate string
 				RPC                                      struct{ Default, Min, Max int }
 			}
-			v.Version, v.Revision, v.BuildDate = version.Version, version.Revision, version.BuildDate
+			v.Version, v.Revision, v.BuildDate = version.Version, version.Revision(), version.BuildDate()
 			v.RPC.Default, v.RPC.Min, v.RPC.Max = protocolDefault, protocolMin, protocolMax
 			return c.JSON(v, "    ")
 		default:

@@ -1,6 +1,10 @@
 package version
 
-import "strings"
+import (
+	"cmp"
+	"runtime/debug"
+	"strings"
+)
 
 const (
 	// API is the Consul release whose interfaces this program implements.
@@ -14,13 +18,26 @@ const (
 
 // Set by -ldflags -X (see the Makefile). They are variables because the linker cannot set constants;
 // nothing else may write them.
-var (
-	// Revision is the commit that the binary was built from, or empty if unknown.
-	Revision = ""
-	// BuildDate is the commit time of Revision in RFC 3339 format, which keeps builds
-	// reproducible. If unknown, it is a placeholder date in 1970.
-	BuildDate = "1970-01-01T00:00:01Z"
-)
+var revision, buildDate string
+
+// Revision returns the commit that the binary was built from, or "" if that is unknown.
+func Revision() string { return cmp.Or(revision, stamp("vcs.revision")) }
+
+// BuildDate returns the time of that commit in RFC 3339 format, which keeps builds reproducible. Clients parse it, so an unknown time is
+// a placeholder in 1970.
+func BuildDate() string { return cmp.Or(buildDate, stamp("vcs.time"), "1970-01-01T00:00:01Z") }
+
+// stamp returns what a plain go build in a clone has recorded under key, or "".
+func stamp(key string) string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == key {
+				return s.Value
+			}
+		}
+	}
+	return ""
+}
 
 // Build returns the version and short revision, such as "1.21.0+0.8.0:0a1b2c3d", as used in
 // gossip tags and /v1/agent/self.
@@ -52,7 +69,7 @@ func IsRelease4(version string) bool { return strings.Contains(version, "+0.4.")
 func IsRelease5(version string) bool { return strings.Contains(version, "+0.5.") }
 
 func shortRevision() string {
-	r := strings.TrimSpace(Revision)
+	r := strings.TrimSpace(Revision())
 	return r[:min(len(r), 8)] // 8 digits identify a commit
 }
 
