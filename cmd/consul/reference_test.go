@@ -81,17 +81,17 @@ func commandsPage(t *testing.T) string {
 	return "# Commands\n\n" + madeBy + `
 The help text for each command, as ` + "`-h`" + ` prints it. Options are written as ` + "`-name=value`" + ` or ` + "`-name value`" + `, with one or two hyphens.
 
-` + strings.ReplaceAll(`- 'consul help COMMAND' prints the same text.
-- Options may also follow the arguments. The key and value of 'kv put', the programs of 'lock', 'exec' and 'watch', and all after '--' are never options.
-- An argument that looks like a mistyped option, such as '-only_in=ams', is refused. If it is data, put it after '--'.
-- An option does not take one of the command's options as its value, so '-reason $UNSET -dry-run' is refused. Write such a value as '-reason=-dry-run'.
-- An option that narrows a destructive command, such as '-only' or '-datacenter' of 'snapshot restore', is refused if it is repeated with another value.
-- An empty value usually means that the option is not set. It is refused for an ID prefix, and for options such as 'maint -service' or
-  'snapshot restore -datacenter', without which the command would act on something else.
-- Commands accept '-token=""', but then do not use [root's saved token](security.md#roots-rights).
-- Commands that list or decide have '-format=json'. The exit code and the warnings on standard error are the same in both formats.
-- Commands that change traffic have '-dry-run'.
-`, "'", "`") + `
+` + strings.ReplaceAll(`- ´consul help COMMAND´ prints the same text.
+- Options may also follow the arguments. The key and value of ´kv put´, the programs of ´lock´, ´exec´ and ´watch´, and all after ´--´ are never options.
+- An argument that looks like a mistyped option, such as ´-only_in=ams´, is refused. If it is data, put it after ´--´.
+- An option does not take one of the command's options as its value, so ´-reason $UNSET -dry-run´ is refused. Write such a value as ´-reason=-dry-run´.
+- An option that narrows a destructive command, such as ´-only´ or ´-datacenter´ of ´snapshot restore´, is refused if it is repeated with another value.
+- An empty value usually means that the option is not set. It is refused for an ID prefix, and for options such as ´maint -service´ or
+  ´snapshot restore -datacenter´, without which the command would act on something else.
+- Commands accept ´-token=""´, but then do not use [root's saved token](security.md#roots-rights).
+- Commands that list or decide have ´-format=json´. The exit code and the warnings on standard error are the same in both formats.
+- Commands that change traffic have ´-dry-run´.
+`, "´", "`") + `
 ## HTTP API options
 
 Commands that call an agent share these options. Some lack the options for another datacenter and for stale reads, and their sections say so.

@@ -4,8 +4,8 @@ import "slices"
 
 func networkGroup() Group {
 	return Group{"Addresses, ports and gossip", []Problem{
-		AddressLost, AddressAmbiguous, AddressMissing, AddressIsLoopback, AddressForGuests, PortClosed, PortTaken, PortPrivileged,
-		PortUnusable, PortsUnchecked, NoJoinAddress, OneJoinAddress, JoinsOnlyItself, JoinTemplateInvalid, JoinNameUnknown,
+		AddressLost, AddressAmbiguous, AddressMissing, AddressIsLoopback, AddressForGuests, HTTPNotOnLoopback, PortClosed, PortTaken,
+		PortPrivileged, PortUnusable, PortsUnchecked, NoJoinAddress, OneJoinAddress, JoinsOnlyItself, JoinTemplateInvalid, JoinNameUnknown,
 		JoinProviderFails, JoinProviderUnchecked, JoinUnreachable, GossipKeyMissing, GossipKeyDiffers, GossipBlocked,
 		GossipUnencrypted, GossipUnverified, MemberFailed, AgentsDisconnected, NodeRunsTwice,
 	}}
@@ -37,6 +37,12 @@ var (
 		Code: "address-for-guests", Topic: "addresses", Severity: Advice,
 		Meaning: "The agent advertises an address that only containers or virtual machines reach.",
 		Remedy:  do("if other machines need to reach this agent, set bind_addr to an address of another interface, and restart it"),
+	}
+	HTTPNotOnLoopback = Problem{
+		Code: "http-not-on-loopback", Topic: "addresses", Severity: Advice,
+		Meaning: "HTTP does not listen on loopback, where commands look for the agent.",
+		Remedy: do("to open only DNS to other machines, remove client_addr, and list 127.0.0.1 and the machine's address in addresses.dns; " +
+			"otherwise add 127.0.0.1 to client_addr or addresses.http, or give commands -http-addr"),
 	}
 	PortClosed = Problem{
 		Code: "port-closed", Topic: "ports", Severity: Degraded,

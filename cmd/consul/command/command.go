@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/cli"
 	"github.com/hashicorp/consul/api"
 	"github.com/posener/complete"
+
+	"consul.internal/internal/shell"
 )
 
 // App holds the standard input, output and error streams that commands use.
@@ -35,6 +37,8 @@ type Command struct {
 	Service bool
 	// Verbatim is how many arguments are data even if they look like flags, such as the key and the value of "kv put".
 	Verbatim int
+	// ForArgument is optional, for a command that takes no arguments. It returns advice for a user who has given one, quoted for a shell.
+	ForArgument func(word string) string
 
 	asJSON    *bool // set by WithResult
 	resultErr error // why Result could not print its value
@@ -102,6 +106,9 @@ func (c *Command) Run(args []string) int {
 	if text := c.flagError(); text != "" {
 		c.Fail("Error! %s", text)
 		return 1
+	}
+	if c.ForArgument != nil && len(args) > 0 {
+		return c.Report(Failure("%s\n%s", NoArguments(args), c.ForArgument(shell.Word(args[0]))))
 	}
 	defer func() {
 		for _, t := range c.idle {

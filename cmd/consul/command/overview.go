@@ -28,7 +28,14 @@ var hiddenCommands = []string{Manual, "resolver convert", "resolver follow"}
 // groupedHelp returns the text of "consul -help".
 func (s Set) groupedHelp(listed map[string]cli.CommandFactory) string {
 	var b strings.Builder
-	b.WriteString("Usage: consul [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n")
+	b.WriteString(`Usage: consul [--version] [--help] <command> [<args>]
+
+Service discovery by DNS. Agents form a cluster in each datacenter, check their services, and
+resolve names such as web.service.dc2.consul to the healthy instances. The manual begins at
+/usr/share/doc/consul/docs/README.md, or at docs/README.md in the source.
+
+Available commands are:
+`)
 	rest := maps.Clone(listed)
 	group := func(title string, names []string, note string) {
 		names = slices.DeleteFunc(names, func(name string) bool { return rest[name] == nil || s[name] == nil })

@@ -36,5 +36,6 @@ func plainError(text string, err error) string {
 		reason = errno
 	}
 	return strings.Replace(text, request.Error(), fmt.Sprintf(
-		`No agent answers at %s (%s). Start one, or set -http-addr. If it does not start, run "consul doctor".`, at, reason), 1)
+		`No agent answers at %s (%s). Start one, or set -http-addr if it listens elsewhere, as with client_addr. "consul doctor" finds out why.`,
+		at, reason), 1)
 }

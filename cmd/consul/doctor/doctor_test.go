@@ -255,6 +255,9 @@ func TestPlantedFaults(t *testing.T) {
 				return []configs.Interface{{Name: "docker0", Addrs: interfaces[1].Addrs}}, nil
 			}
 		}, "addresses", Advice, "advertises 10.0.0.5 on docker0", "set bind_addr"},
+		"HTTP not on loopback": {
+			func(w *ward) { w.config = `client_addr = "10.0.0.5"` }, "addresses", Advice, "HTTP listens at 10.0.0.5:", "addresses.dns",
+		},
 		"an unsynchronised clock": {func(w *ward) {
 			w.m.synced = func() (bool, error) { return false, nil }
 		}, "clock", Advice, "not synchronised", "timedatectl set-ntp true"},

@@ -124,6 +124,10 @@ func (p *checker) addresses(context.Context) {
 	if !bad && p.Addresses.AdvertiseLAN.IsValid() { // p.configuration reports an undetermined advertise address
 		p.found.Pass("addresses", "bound to %s, %s is advertised", p.Addresses.Bind, p.Addresses.AdvertiseLAN)
 	}
+	onLoopback := func(a netip.AddrPort) bool { return a.Port() == 0 || a.Addr().IsLoopback() || a.Addr().IsUnspecified() }
+	if at := p.Addresses.HTTP; !bad && len(at) > 0 && !slices.ContainsFunc(at, onLoopback) {
+		p.found.Add(condition.HTTPNotOnLoopback, "HTTP listens at %s, so commands do not find the agent at 127.0.0.1", at[0])
+	}
 }
 
 // own returns the addresses of this machine.

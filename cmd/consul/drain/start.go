@@ -66,6 +66,9 @@ With -wait, the exit code says whether the drain has arrived.
 	c.Exclusive("node", "node-meta")
 	c.Narrowing("zone", "node", "datacenter", "service", "for")
 	c.NonEmpty("zone", "node", "datacenter", "service")
+	c.ForArgument = func(word string) string {
+		return "A flag says what to drain, such as -node=" + word + ` or -zone=` + word + `. "consul drain -h" lists all flags and subcommands.`
+	}
 	return c.DoWithClient(func(client *api.Client) error {
 		o.WholeDatacenter = o.Zone == "" && o.Node == "" && len(o.NodeMeta) == 0
 		if err := check(&o, dc, lasts); err != nil {

@@ -47,9 +47,6 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 		if followedErr != nil {
 			return command.Failure("Error reading the followed datacenters: %s", followedErr)
 		}
-		if len(followed) == 0 {
-			c.Say("No datacenter of Consul is followed.")
-		}
 		return command.Exit(code)
 	})
 }

@@ -22,23 +22,22 @@ func TestStatus(t *testing.T) {
 			"dc1         ok     primary  local  -           0s            -\n" + seenBy
 		leaderless = "Datacenter  State      Role     Path   Round trip  Age of names  Replication lag\n" +
 			"dc1         no leader  primary  local  -           -             -\n" + seenBy
-		none = "No datacenter of Consul is followed.\n"
 	)
 	for name, tt := range map[string]struct {
 		overview, followed string // "" is 404
 		commandtest.Case
 	}{
-		"alone":          {healthy, "[]", commandtest.Case{Out: ownTable + none}},
+		"alone":          {healthy, "[]", commandtest.Case{Out: ownTable}},
 		"followed":       {healthy, followed, commandtest.Case{Out: oldTable + "\n" + ownTable}},
 		"stale followed": {healthy, stale, commandtest.Case{Code: 2, Out: staleTable + "\n" + ownTable}},
 		"older agent":    {"", followed, commandtest.Case{Out: oldTable, Errs: "Only followed datacenters", ErrsPrefix: true}},
-		"no leader":      {own + `"State":"no leader"}]}`, "", commandtest.Case{Code: 2, Out: leaderless + none}},
+		"no leader":      {own + `"State":"no leader"}]}`, "", commandtest.Case{Code: 2, Out: leaderless}},
 		"no leader for the followed": {own + `"State":"no leader"}],"Follows":true}`, followed, commandtest.Case{
 			Code: 1, Out: leaderless, Errs: "Error reading the followed datacenters: only the leader", ErrsPrefix: true,
 		}},
 		"a problem with control characters": {
 			own + `"State":"ok","NamesAge":0}],"Notes":["a\nb"],"Problems":[{"Datacenter":"dc2","Text":"\u001b[2J\n%s","Servers":["s1","s2"]}]}`,
-			"[]", commandtest.Case{Code: 2, Out: ownTable + `note: a\nb` + "\n" + `dc2: \u001b[2J\n%s (found by s1, s2)` + "\n" + none},
+			"[]", commandtest.Case{Code: 2, Out: ownTable + `note: a\nb` + "\n" + `dc2: \u001b[2J\n%s (found by s1, s2)` + "\n"},
 		},
 		"several": {own + `"State":"ok","NamesAge":0},
 			{"Datacenter":"dc2","State":"ok","Path":"link","RTT":21440000,"NamesAge":120000000,"Primary":"dc1","Replication":{"Lag":61200000000}},
@@ -51,7 +50,7 @@ dc2         ok     secondary         link             21.4ms      100ms         
 dc3         ok     own primary       through s\t.dc2  -           -             -
 dc4         lost   ?                 none             -           4m12s         ?
 dc5         ok     secondary of dc3  direct           -           -             0s
-` + seenBy + none,
+` + seenBy,
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

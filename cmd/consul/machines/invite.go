@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/shell"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 )
@@ -58,7 +59,10 @@ needs acl:write and operator:write. For a new site, the token must also be globa
 			o.Role, o.Site = trust.NewBranch, *branch
 		}
 		var out rpc.InviteReply
-		if _, err := client.Raw().Write("/v1/enrolment/invite", o, &out, c.Write()); err != nil {
+		if _, err := client.Raw().Write("/v1/enrolment/invite", o, &out, c.Write()); command.IsUnknownDatacenter(err) {
+			return command.Failure("%s\nTo invite the first server of a new datacenter, use -new-datacenter=%s instead of -datacenter.",
+				failure("creating the invitation", err), shell.Word(c.Flags.Lookup("datacenter").Value.String()))
+		} else if err != nil {
 			return failure("creating the invitation", err)
 		}
 		c.Fail("Invitation %s is for %s, and expires at %s.", out.ID, invited(&out.Invitation), out.Invitation.Expires.Format(time.RFC3339))

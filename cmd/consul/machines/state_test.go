@@ -35,6 +35,9 @@ func TestMachinesShowsStates(t *testing.T) {
 	}))
 	defer agent.Close()
 	code, out, errs := commandtest.Run(t, Commands(), "machines", "-http-addr="+agent.URL, "-token=t")
+	if !strings.Contains(errs, "client agents of only one datacenter") {
+		t.Errorf("consul machines printed the errors %q, want a note on the client agents that it omits", errs)
+	}
 	for key, state := range want {
 		row := key + " client 0001-01-01 - id " + state
 		if code != 0 || !strings.Contains(strings.Join(strings.Fields(out), " "), row) {

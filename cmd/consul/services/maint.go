@@ -43,6 +43,9 @@ With -enable -wait, the exit code says whether the maintenance has arrived.
 	c.Requires("wait", "enable")
 	c.Narrowing("service")
 	c.NonEmpty("service")
+	c.ForArgument = func(word string) string {
+		return "The command acts on the node of the agent that it talks to. For one of its services, use -service=" + word + "."
+	}
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err

@@ -57,6 +57,7 @@ Add machines with "consul invite"; see docs/guides/enrolment.md.`)
 	c.Exclusive("existing", "restore", "service")
 	c.Exclusive("existing", "restore", "domain")
 	c.NonEmpty("domain")
+	c.ForArgument = func(word string) string { return "To name the datacenter, use -datacenter=" + word + "." }
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -45,18 +46,29 @@ read the files.
 // printList prints the table on standard output, and everything else on standard error.
 func printList(c *command.Command, list *backup.List) {
 	rows := [][]string{{"File", "Saved", "Index", "Size", "Status"}}
+	former := slices.IndexFunc(list.Archives, func(f backup.Archive) bool {
+		return f.Damage == "" && f.Cluster != list.Cluster && strings.EqualFold(f.Node, list.Node)
+	})
 	for _, f := range list.Archives {
 		index, status := strconv.FormatUint(f.Index, 10), "ok"
 		switch {
 		case f.Damage != "":
 			index, status = "-", "damaged: "+f.Damage
+		case former >= 0 && f.Cluster == list.Archives[former].Cluster:
+			status = "ok, former cluster"
 		case f.Cluster != list.Cluster:
 			status = "other cluster"
+		case former >= 0:
+			status = "ok, new cluster"
 		}
 		rows = append(rows, []string{f.File, f.Time.UTC().Format(time.RFC3339), index, fmt.Sprintf("%d KiB", (f.Size+1023)>>10), status})
 	}
 	if len(list.Archives) > 0 {
 		c.Table(rows)
+	}
+	if former >= 0 {
+		c.Fail("%s has started again without its data. Unless a backup was restored since, the archives of the new cluster lack that data. "+
+			"The newest archive of the former cluster is %s", list.Node, list.Archives[former].File)
 	}
 	if slices.ContainsFunc(list.Archives, func(f backup.Archive) bool { return f.Damage == "" }) {
 		c.Fail("To restore one, run on %s: sudo -E consul snapshot restore [-only=KIND] FILE", list.Node)

@@ -24,3 +24,21 @@ func TestList(t *testing.T) {
 		}
 	}
 }
+
+func TestListInEmptiedSite(t *testing.T) {
+	commandtest.Answering(t, map[string]string{"/v1/agent/snapshots": `{"Node": "n1", "Cluster": "aa", "Enabled": true, "Archives": [
+		{"File": "/b/empty.snap", "Node": "n1", "Cluster": "aa", "Index": 9},
+		{"File": "/b/good.snap", "Node": "n1", "Cluster": "bb", "Index": 700},
+		{"File": "/b/older.snap", "Node": "n2", "Cluster": "bb", "Index": 600},
+		{"File": "/b/foreign.snap", "Node": "n9", "Cluster": "cc", "Index": 5}]}`})
+	_, out, errs := commandtest.Run(t, Commands(), "snapshot", "list")
+	all := strings.Join(strings.Fields(out+errs), " ")
+	for _, want := range []string{
+		"9 0 KiB ok, new cluster", "700 0 KiB ok, former cluster", "600 0 KiB ok, former cluster", "5 0 KiB other cluster",
+		"newest archive of the former cluster is /b/good.snap",
+	} {
+		if !strings.Contains(all, want) {
+			t.Errorf("consul snapshot list lacks %q:\n%s%s", want, out, errs)
+		}
+	}
+}

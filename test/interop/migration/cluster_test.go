@@ -258,7 +258,9 @@ func (m *machine) retire(dc string, source *machine) {
 	harness.Await(m, "the end of the published nodes", func() bool { return !strings.Contains(source.get("/v1/catalog/nodes"), "published-from") })
 	m.migrate(source, "-only=catalog", 0, "no difference")
 	m.follow()
-	m.consul("federation status", 0, "No datacenter of Consul is followed.")
+	if out := m.consul("federation status", 0, "As seen by server"); strings.Contains(out, "Published") {
+		m.Fatalf("consul federation status still lists a followed datacenter: %s", out)
+	}
 	source.stop()
 }
 
