@@ -22,6 +22,8 @@ import (
 const (
 	// nearNames is how many similar names a verdict suggests.
 	nearNames = 3
+	// nearDatacenters is how many other datacenters a verdict asks for a missing service.
+	nearDatacenters = 16
 	// nearTimeout bounds the RPCs that look for similar names. If no server answers in time, the verdict has no suggestions.
 	nearTimeout = time.Second
 )
@@ -64,13 +66,15 @@ type inquiry struct {
 	*edge.Base
 	r  *http.Request
 	dc string
+	// absent is set if the name's datacenter has no such service.
+	absent bool
 }
 
 // Diagnose summarizes an explanation. If the name specifies no datacenter, suggestions come from the datacenter argument.
 func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacenter string) Verdict {
 	ctx, cancel := context.WithTimeout(r.Context(), nearTimeout)
 	defer cancel()
-	c := &inquiry{b, r.WithContext(ctx), datacenter}
+	c := &inquiry{Base: b, r: r.WithContext(ctx), dc: datacenter}
 	d := Verdict{State: "warning", Title: "No such name"}
 	var last dnsserver.ExplainedStep // the resolution step that determined the answer
 	if len(e.Steps) > 0 {
@@ -137,6 +141,9 @@ func Diagnose(r *http.Request, b *edge.Base, e *dnsserver.Explanation, datacente
 	}
 	c.quoteChecks(&d, e)
 	c.recallRemoval(&d, e, last)
+	if c.absent { // last, because a silent datacenter uses up the remaining time
+		c.offerDatacenters(&d, e)
+	}
 	if len(e.Warnings) > 0 && d.State == "passing" {
 		d.State = "warning"
 	}
@@ -281,13 +288,12 @@ func (c *inquiry) diagnoseAbsent(d *Verdict, e *dnsserver.Explanation) {
 	if e.Record != nil {
 		d.say("The name is an ALIAS of the %s %s.", e.Kind, e.Label)
 	}
-	in := &rpc.DatacentersRequest{ReadOptions: staleRead(c.r)}
-	all, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogDatacenters, in)
-	isSwapped := err == nil && e.Tag != "" && e.Record == nil && slices.Contains(all.Datacenters, e.Label)
-	if err == nil && !slices.Contains(all.Datacenters, dc) {
+	known := c.datacenters()
+	isSwapped := e.Tag != "" && e.Record == nil && slices.Contains(known, e.Label)
+	if known != nil && !slices.Contains(known, dc) {
 		d.Title = "No such datacenter"
 		d.say("This agent knows no datacenter named %s.", dc)
-		c.offerInstead(d, e, dc, nearest(dc, slices.Sorted(slices.Values(all.Datacenters))))
+		c.offerInstead(d, e, dc, nearest(dc, slices.Sorted(slices.Values(known))))
 		return
 	}
 	noun, resource := "service", acl.Service
@@ -324,7 +330,7 @@ func (c *inquiry) diagnoseAbsent(d *Verdict, e *dnsserver.Explanation) {
 				return
 			}
 		}
-		d.Title = "No such " + noun
+		d.Title, c.absent = "No such "+noun, resource == acl.Service && e.Record == nil
 		if err != nil || !who.Authorizer.Allowed(resource, e.Label, acl.Read) {
 			noun += " that your token may read"
 		}

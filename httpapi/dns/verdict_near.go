@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 
 	"consul.internal/acl"
 	"consul.internal/dnsserver"
@@ -28,20 +29,59 @@ func (c *inquiry) offerInstead(d *Verdict, e *dnsserver.Explanation, label strin
 	}
 }
 
-// offerServices suggests services whose names resemble the first label of the explained name.
+// offerServices suggests services whose names resemble the first label of the explained name. A later label may name their datacenter.
 func (c *inquiry) offerServices(d *Verdict, e *dnsserver.Explanation) {
-	names, err := c.namesOf(acl.Service, c.dc)
+	labels, dc, known := strings.Split(strings.TrimSuffix(catalog.Fold(e.Name), "."), "."), c.dc, c.datacenters()
+	if i := slices.IndexFunc(labels[1:], func(label string) bool { return slices.Contains(known, label) }); i >= 0 {
+		dc = labels[1+i]
+	}
+	names, err := c.namesOf(acl.Service, dc)
 	if err != nil {
 		return
 	}
 	suffix := ".service." + e.Domain
-	if c.dc != c.Settings().Datacenter {
-		suffix = ".service." + c.dc + "." + e.Domain
+	if dc != c.Settings().Datacenter {
+		suffix = ".service." + dc + "." + e.Domain
 	}
-	label, _, _ := strings.Cut(catalog.Fold(e.Name), ".")
-	for _, service := range nearest(label, nameable(acl.Service, names)) {
+	for _, service := range nearest(labels[0], nameable(acl.Service, names)) {
 		d.Near = append(d.Near, service+suffix)
 	}
+}
+
+// offerDatacenters says which other datacenters have the explained service, and suggests its names there.
+func (c *inquiry) offerDatacenters(d *Verdict, e *dnsserver.Explanation) {
+	others := slices.DeleteFunc(c.datacenters(), func(dc string) bool { return dc == DatacenterOf(e, c.dc) })
+	others = others[:min(len(others), nearDatacenters)]
+	has := make([]bool, len(others))
+	var wg sync.WaitGroup
+	for i, dc := range others {
+		in := &rpc.ServiceRequest{ReadOptions: staleRead(c.r), Service: e.Label}
+		in.Datacenter = dc
+		wg.Go(func() {
+			out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogService, in)
+			has[i] = err == nil && len(out.Instances) > 0
+		})
+	}
+	wg.Wait()
+	var found, near []string
+	for i, dc := range others {
+		if has[i] {
+			found, near = append(found, dc), append(near, e.Label+".service."+dc+"."+e.Domain)
+		}
+	}
+	if len(found) > 0 {
+		d.say("The service is registered in %s. A name without a datacenter leads there only by failover.", strings.Join(found, ", "))
+		d.Near = slices.Concat(near[:min(len(near), nearNames)], d.Near)
+	}
+}
+
+// datacenters returns the known datacenters with the nearest first, or nil if no server answers.
+func (c *inquiry) datacenters() []string {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogDatacenters, &rpc.DatacentersRequest{ReadOptions: staleRead(c.r)})
+	if err != nil {
+		return nil
+	}
+	return slices.Clone(out.Datacenters)
 }
 
 // nameable returns the names that DNS can serve: valid host names, with underscores allowed. A service name must also be a single

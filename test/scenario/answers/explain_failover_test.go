@@ -22,8 +22,11 @@ func TestExplainNamesTheInstanceThatAnswers(t *testing.T) {
 				return nil
 			})
 		}
-		want("", "No such service")
 		want("?dc=ams", "The name resolves", `"Node":"ams1"`)
+		want("", "No such service", "is registered in ams", `"Near":["web.service.ams.consul"`)
+		if reply := f.Insist("fra1", "GET /v1/internal/dns/explain/web.service.ams", ""); !strings.Contains(reply, `"Near":["web.service.ams.consul"`) {
+			f.T.Errorf("the suggestion for a name without its domain lacks the datacenter: %s", reply)
+		}
 		want("?dc=amz", "No such datacenter")
 		f.Insist("fra1", "PUT /v1/config", `{"Kind": "service-resolver", "Name": "web", "Failover": {"*": {"Datacenters": ["ams"]}}}`)
 		want("", "has failed over", "The answer comes from web in ams", `"Node":"ams1"`, `"Given":true`)
