@@ -68,7 +68,11 @@ func (r *reportBuilder) readServices(ctx context.Context) {
 
 func (r *reportBuilder) findingOf(g *summary.Group) Finding {
 	f := Finding{problem: condition.CheckFails, Since: g.Since.At, Earlier: g.Since.Before}
-	f.Text = outputOf(g.Check, g.Text) + " on " + g.Nodes.Phrase(maxListed)
+	f.Text = outputOf(g.Check, g.Text)
+	if g.Varies {
+		f.Text += " (addresses differ)"
+	}
+	f.Text += " on " + g.Nodes.Phrase(maxListed)
 	affected, down := g.Degraded, g.Down.Count > 0 && r.report.Services.Down.Count > 0 // a sidecar alone degrades its service
 	if g.Down.Count > 0 {
 		affected = g.Down

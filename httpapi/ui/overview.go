@@ -2,6 +2,7 @@ package ui
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"consul.internal/acl"
@@ -26,6 +27,7 @@ type overviewData struct {
 	Headline     finding
 	Also         []finding
 	Lines        []situation.Line // for the first services that are down
+	DownTitle    string           // of the finding whose text Lines replace
 	Tiles        []tile
 	Groups       []*summary.Group
 	Shown        []*site
@@ -41,6 +43,11 @@ type overviewData struct {
 // FailedOver reports whether the clients of all given services get healthy instances from elsewhere.
 func (d *overviewData) FailedOver(services summary.Names) bool {
 	return d.report.Failover(services) != ""
+}
+
+// HeadingNames reports whether the only service that g takes down is the one that its heading names.
+func (*overviewData) HeadingNames(g *summary.Group) bool {
+	return g.Services.Count == 1 && g.Down.Count == 1 && slices.Equal(g.Down.First, g.Services.First)
 }
 
 // overview loads the status strip, the causes of failures, the drains and the datacenters.
@@ -90,5 +97,6 @@ func overview(c *call, pg *page) error {
 	}
 	findings := now.findings()
 	d.Headline, d.Also, d.Tiles = findings[0], findings[1:], now.tiles()
+	d.Shown = slices.DeleteFunc(slices.Clone(d.Shown), func(s *site) bool { return s.Here }) // the rest of the page is about this one
 	return nil
 }

@@ -133,7 +133,7 @@ func TestOverviewSaysThatFailoverWorks(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := string(v.(edge.WithStatus).Value.(edge.Raw))
-	for _, want := range []string{"is down here, answered from ams", `"figure warning" href="/ui/dc1/services"`, "1 service in failover"} {
+	for _, want := range []string{"is down here, answered from ams", `"figure warning" href="/ui/dc1/services"`, "<b>1 in failover</b>"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the overview lacks %q: %s", want, page)
 		}

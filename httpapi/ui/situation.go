@@ -67,7 +67,7 @@ func (s *scene) findings() (all []finding) {
 			f.Title += " here, answered from " + shorten(from, shortText)
 			f.Text = "Clients get healthy instances by failover. " + f.Text
 		}
-		all = append(all, f)
+		all, s.DownTitle = append(all, f), f.Title
 	}
 	if n := services.Degraded; n.Count > 0 {
 		all = append(all, s.about(degraded, n, "is degraded", "are degraded", "Some checks fail or warn for "))

@@ -202,6 +202,16 @@ func TestGroupCauses(t *testing.T) {
 	}
 }
 
+func TestGroupShowsRealOutput(t *testing.T) {
+	var causes []*summary.Cause
+	for _, output := range []string{"GET http://10.0.0.1:80/health: 503", "GET http://10.0.0.2:80/health: 503"} {
+		causes = append(causes, &summary.Cause{Check: &catalog.Check{ServiceID: "web", Status: catalog.Critical, Output: output}})
+	}
+	if got := summary.Groups(causes); len(got) != 1 || got[0].Text != causes[0].Check.Output || !got[0].Varies {
+		t.Errorf("Groups = %d groups, first %+v; want one that varies, with the first output", len(got), got[0])
+	}
+}
+
 func TestVotersOf(t *testing.T) {
 	for statuses, want := range map[[3]string]string{{"alive", "failed", ""}: "3 [b c:8300]", {}: "3 []"} {
 		raft := &rpc.RaftConfigurationReply{Servers: []*rpc.RaftServer{{Node: "replica"}}}

@@ -12,6 +12,7 @@ type Group struct {
 	Cause
 	State, Text string
 	Services    Names // services with a failing service-level check
+	Varies      bool  // Text is the output of the first cause, and other causes have other addresses
 }
 
 // Groups merges the causes whose checks have the same status and output, and returns the most severe first. It ignores addresses
@@ -35,9 +36,7 @@ func Groups(causes []*Cause) (groups []*Group) {
 		}
 		o.Services, o.Nodes = union(o.Services, g.Services), union(o.Nodes, g.Nodes)
 		o.Down, o.Degraded = union(o.Down, g.Down), union(o.Degraded, g.Degraded)
-		if o.Text != g.Text {
-			o.Text = k.text
-		}
+		o.Varies = o.Varies || o.Text != g.Text
 		if g.Since.At.Before(o.Since.At) {
 			o.Since = g.Since
 		}

@@ -117,6 +117,7 @@ func TestSituations(t *testing.T) {
 		b.open(dc1 + "overview")
 		b.has(".figure", "3 of 3")
 		situation("well", "passing", "All is well", "can lose 1 server")
+		w.lookUp(500) // the screenshots can take longer than the rate remembers
 		b.await("a rate", `return /^[1-9]/.test(document.querySelector('.figure[href$="/dns"] b').textContent)`)
 		b.lacks(".alarm, main .critical, main .warning")
 	})
@@ -134,7 +135,7 @@ func TestSituations(t *testing.T) {
 	b.step("a service is down", func(*testing.T) {
 		checks("fail", "dial+tcp+10.0.4.7:5432:+connection+refused", "payments")
 		b.open(dc1 + "overview")
-		b.has("[data-key=down]", "payments")
+		b.has(".headline .impacts", "payments: no answer")
 		situation("service-down", "critical", "Service payments is down", "1 down")
 		b.open(w.url("/ui/dc2/datacenters"))
 		b.has(".site.critical", "Down: payments")
