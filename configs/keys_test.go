@@ -109,6 +109,16 @@ func sample(t reflect.Type, fill func(reflect.Type, int) *hclconf.Node, depth in
 	return &hclconf.Node{Kind: hclconf.String, Text: "x"}
 }
 
+// TestSampleDatacenters checks that the files of make run load without a warning.
+func TestSampleDatacenters(t *testing.T) {
+	for _, dc := range []string{"dc1", "dc2"} {
+		s, warnings := mustLoad(t, "-config-file=samples/"+dc+".hcl", "-data-dir="+t.TempDir())
+		if !s.Server.Enabled || len(warnings) > 0 {
+			t.Errorf("%s.hcl: server %t with the warnings %q, want a server and none", dc, s.Server.Enabled, warnings)
+		}
+	}
+}
+
 // TestSamples checks that the sample configuration is valid and defines its
 // services.
 func TestSamples(t *testing.T) {

@@ -6,39 +6,17 @@
 set -euo pipefail
 binary=$1 dir=$2 servers=${SERVERS:-3}
 command -v dig >/dev/null || { echo "dig is needed to show the answers (Debian: apt install bind9-dnsutils)" >&2; exit 1; }
-if (exec 3<>/dev/tcp/127.0.1.1/8500) 2>/dev/null; then
-	echo "something answers on 127.0.1.1:8500: another make demo, or an agent that listens on all addresses" >&2
-	exit 1
-fi
+here=$(dirname "$0")
+. "$here/agents.sh"
+refuse_if_taken 127.0.1.1
 rm -rf "$dir/dc1" "$dir/dc2"
 mkdir -p "$dir"
-here=$(dirname "$0")
 install "$here/../systemd/mesh-redirect" "$dir/"
-pids=() web=()
 
-# In process groups of their own Ctrl-C reaches only this script, which then tells
-# the agents: a second signal would end them by force.
-agent() { # DATACENTER NAME ADDRESS FLAGS...
-	local home=$dir/$1/$2
-	mkdir -p "$home/config"
-	set -m
-	"$binary" agent -ui -datacenter="$1" -node="$2" -bind="$3" -client="$3" -data-dir="$home/data" -config-dir="$home/config" "${@:4}" >"$home/log" 2>&1 &
-	set +m
-	pids+=($!)
+node() { # DATACENTER NAME ADDRESS FLAGS...
+	mkdir -p "$dir/$1/$2/config"
+	agent "$1/$2" -ui -datacenter="$1" -node="$2" -bind="$3" -client="$3" -config-dir="$dir/$1/$2/config" "${@:4}"
 }
-
-finish() {
-	trap '' INT TERM
-	kill -TERM "${pids[@]}" "${web[@]}" 2>/dev/null || true
-	for _ in $(seq 100); do
-		kill -0 "${pids[@]}" 2>/dev/null || break
-		sleep 0.1
-	done
-	kill -KILL "${pids[@]}" 2>/dev/null || true
-	wait "${pids[@]}" 2>/dev/null || true
-}
-trap finish EXIT
-trap 'exit 0' INT TERM
 
 for n in 1 2; do
 	join=() wan=()
@@ -47,7 +25,7 @@ for n in 1 2; do
 		wan+=("-retry-join-wan=127.0.1.$i" "-retry-join-wan=127.0.2.$i")
 	done
 	for i in $(seq "$servers"); do
-		agent "dc$n" "server-$i" "127.0.$n.$i" -server -bootstrap-expect="$servers" -hcl='primary_datacenter = "dc1"' "${join[@]}" "${wan[@]}"
+		node "dc$n" "server-$i" "127.0.$n.$i" -server -bootstrap-expect="$servers" -hcl='primary_datacenter = "dc1"' "${join[@]}" "${wan[@]}"
 	done
 	mkdir -p "$dir/dc$n/client/config"
 	cat >"$dir/dc$n/client/config/services.hcl" <<HCL
@@ -87,14 +65,14 @@ service {
 }
 HCL
 	"$here/demo-web.pl" "127.0.$n.100:8080" "hello from web in dc$n" &
-	web+=($!)
-	agent "dc$n" client "127.0.$n.100" "${join[@]}"
+	others+=($!)
+	node "dc$n" client "127.0.$n.100" "${join[@]}"
 done
 
 cat >"$dir/failover.hcl" <<'HCL'
-Kind     = "service-resolver"
+Kind     = "traffic-policy"
 Name     = "web"
-Failover = { "*" = { Datacenters = ["dc2"] } }
+Failover = ["dc2"]
 HCL
 
 cat >"$dir/split.hcl" <<'HCL'
@@ -105,26 +83,8 @@ HCL
 
 # across FROM TO: asks the client of one datacenter for the service of the other.
 across() { dig +short +time=2 +tries=1 "@127.0.$1.100" -p 8600 "web.service.dc$2.consul" SRV 2>/dev/null | grep -v '^;' || true; }
-ready=
-for _ in $(seq 300); do
-	for pid in "${pids[@]}"; do
-		if ! kill -0 "$pid" 2>/dev/null; then
-			echo "an agent ended; the logs ($dir/*/*/log) say:" >&2
-			grep -hE 'ERROR|==>' "$dir"/*/*/log | tail -n 10 >&2
-			exit 1
-		fi
-	done
-	if [ -n "$(across 1 2)" ] && [ -n "$(across 2 1)" ]; then
-		ready=1
-		break
-	fi
-	sleep 0.2
-done
-if [ -z "$ready" ]; then
-	echo "the datacenters did not find each other in a minute; the logs ($dir/*/*/log) say:" >&2
-	grep -hE 'ERROR|WARN' "$dir"/*/*/log | tail -n 20 >&2
-	exit 1
-fi
+joined() { [ -n "$(across 1 2)" ] && [ -n "$(across 2 1)" ]; }
+await joined || give_up "the datacenters did not find each other"
 
 # count: asks the client of dc1 for the shop 200 times, and counts the answers.
 count() { dig +short @127.0.1.100 -p 8600 $(printf 'shop.service.consul %.0s' $(seq 200)) | sort | uniq -c; }
@@ -143,7 +103,7 @@ for _ in $(seq 50); do # the hints below assume that the drain has ended
 	sleep 0.2
 done
 
-cat <<TEXT
+stay <<TEXT
 Two datacenters run on this machine, after $SECONDS seconds:
   dc1: servers at $(seq -s " " -f 127.0.1.%g "$servers"), a client at 127.0.1.100
   dc2: servers at $(seq -s " " -f 127.0.2.%g "$servers"), a client at 127.0.2.100
@@ -176,10 +136,12 @@ Let web fail over from dc1 to dc2:
 Make the service of dc2 fail, ask for it at dc1 again, then heal it:
   curl -X PUT http://127.0.2.100:8500/v1/agent/check/fail/service:web
   curl -X PUT http://127.0.2.100:8500/v1/agent/check/pass/service:web
+Make the client of dc2 leave, which removes its services, and start it again:
+  $binary leave -http-addr=127.0.2.100:8500
+  $dir/start
+Kill all of dc2, and start it again. Meanwhile dc1 gives its last answers, which dig without +short shows as "Stale Answer":
+  kill -9 \$(cat $dir/dc2/*/pid)
+  $dir/start
 Logs: $dir/*/*/log
 Ctrl-C ends all of it.
 TEXT
-# wait ends with the first agent that ends by itself.
-wait -n "${pids[@]}" || true
-echo "an agent ended; its log is one of $dir/*/*/log" >&2
-exit 1

@@ -1,60 +1,54 @@
 #!/bin/bash
-# run.sh BINARY DIR: starts one server on loopback with its data below DIR, loads
-# the sample services, prints what to try, and stays until Ctrl-C.
+# run.sh BINARY DIR: starts the two datacenters of configs/samples on loopback, with their data below DIR. It prints a lookup across them
+# and what to try, and stays until Ctrl-C.
 set -euo pipefail
-binary=$1 dir=$2
-samples=$(dirname "$0")/../configs/samples/consul.d
-mkdir -p "$dir"
-if (exec 3<>/dev/tcp/127.0.0.1/8500) 2>/dev/null; then
-	echo "something already answers on 127.0.0.1:8500; is another make run or agent running?" >&2
-	exit 1
-fi
+binary=$1 dir=$2 here=$(dirname "$0")
+samples=$here/../configs/samples
+. "$here/agents.sh"
+refuse_if_taken 127.0.0.1
 export CONSUL_HTTP_ADDR=127.0.0.1:8500
 
-# In a process group of its own Ctrl-C reaches only this script, which then tells
-# the agent once: a second signal would end it by force.
-set -m
-"$binary" agent -config-file="$samples/agent.hcl" -node=demo -data-dir="$dir/data" >"$dir/agent.log" 2>&1 &
-agent=$!
-set +m
-trap 'kill -TERM "$agent" 2>/dev/null || true' INT TERM
-trap 'kill -KILL "$agent" 2>/dev/null || true' EXIT
+mkdir -p "$dir/dc1"
+[ ! -d "$dir/data" ] || [ -e "$dir/dc1/data" ] || mv "$dir/data" "$dir/dc1/" # the place of dc1's data until 0.7.0
+lists_web() { "$binary" catalog services -datacenter="$1" 2>/dev/null | grep -x web >/dev/null; }
+registered() { "$binary" services register "$samples/consul.d/services.hcl" >"$dir/register.log" 2>&1 && lists_web dc1; }
+agent dc1 -config-file="$samples/dc1.hcl"
+await registered || give_up "dc1 did not accept the sample services (see $dir/register.log)"
 
-# Registering waits for no leader: it is tried until the agent takes it.
-ready=
-for _ in $(seq 150); do
-	if ! kill -0 "$agent" 2>/dev/null; then
-		echo "the agent ended; its log ($dir/agent.log) says:" >&2
-		tail -n 20 "$dir/agent.log" >&2
-		exit 1
-	fi
-	if "$binary" services register "$samples/services.hcl" >"$dir/register.log" 2>&1 &&
-		"$binary" catalog services >"$dir/services.log" 2>&1 && grep -q '^web' "$dir/services.log"; then
-		ready=1
-		break
-	fi
-	sleep 0.2
-done
-if [ -z "$ready" ]; then
-	echo "the sample services could not be registered:" >&2
-	cat "$dir/register.log" >&2
-	tail -n 20 "$dir/agent.log" >&2
-	exit 1
+lookup='dig @127.0.0.1 -p 8600 +short web.service.dc2.consul SRV'
+answered() { answer=$($lookup | grep -v '^;' | sort); }
+agent dc2 -config-file="$samples/dc2.hcl"
+if ! await lists_web dc2; then # dc1 is useful alone, such as on a system whose loopback has only one address
+	answer="dc2 has not joined; see $dir/dc2/log"
+elif ! command -v dig >/dev/null; then
+	answer="dig is not installed (Debian: apt install bind9-dnsutils)"
+elif ! await answered; then
+	give_up "dc1 does not resolve the service of dc2"
 fi
 
-cat <<TEXT
-An agent is running (log: $dir/agent.log) with these services:
-$(sed 's/^/  /' "$dir/services.log")
+stay <<TEXT
+Two datacenters run on this machine, with one server each:
+  dc1 at 127.0.0.1, from configs/samples/dc1.hcl and consul.d/services.hcl
+  dc2 at 127.0.0.2, from configs/samples/dc2.hcl
 
-Its web UI is at http://127.0.0.1:8500/ui/. Try in a second shell:
-  dig @127.0.0.1 -p 8600 web.service.dc1.consul SRV
-  dig @127.0.0.1 -p 8600 demo.node.consul
+dc1 knows the healthy instances of "web" in dc2:
+  $lookup
+    ${answer//$'\n'/$'\n    '}
+
+The web UI is at http://127.0.0.1:8500/ui/. Try these commands in a second shell, and repeat the lookup after each.
+Fail a check in dc2, which takes one instance out of the answer, and heal it:
+  curl -X PUT http://127.0.0.2:8500/v1/agent/check/fail/service:web-2
+  curl -X PUT http://127.0.0.2:8500/v1/agent/check/pass/service:web-2
+Kill dc2, and start it again. Meanwhile dc1 gives its last answer, which dig without +short shows as "Stale Answer":
+  kill -9 \$(cat $dir/dc2/pid)
+  $dir/start
+Make dc2 leave, which removes its names, and start it again:
+  $binary leave -http-addr=127.0.0.2:8500
+  $dir/start
+Look at dc1 itself:
+  dig @127.0.0.1 -p 8600 web.service.consul SRV
   curl http://127.0.0.1:8500/v1/health/service/web?pretty
-  $binary catalog services -tags
-Make one instance fail and ask again, then heal it:
-  curl -X PUT http://127.0.0.1:8500/v1/agent/check/fail/service:web-2
-  curl -X PUT http://127.0.0.1:8500/v1/agent/check/pass/service:web-2
-Ctrl-C ends it.
+  $binary status
+Logs: $dir/dc*/log
+Ctrl-C ends all of it.
 TEXT
-# wait returns early when a trapped signal comes: wait on until the agent is gone.
-while kill -0 "$agent" 2>/dev/null; do wait "$agent" || true; done

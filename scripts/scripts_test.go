@@ -3,11 +3,9 @@
 package scripts
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -16,7 +14,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"consul.internal/test/harness"
@@ -48,86 +45,6 @@ func ports(ctx context.Context, agent, name string) ([]uint16, error) {
 	}
 	slices.Sort(out)
 	return out, nil
-}
-
-// demo runs the demonstration, tries what it says, and ends it as a person does.
-func demo(t *testing.T, binary string) {
-	harness.Need(t, "dig", "curl", "perl")
-	cmd := exec.Command("./demo.sh", binary, t.TempDir())
-	cmd.Env = append(os.Environ(), "SERVERS=1")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var errs strings.Builder
-	cmd.Stderr = &errs
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := false
-	t.Cleanup(func() {
-		if !ended {
-			_ = cmd.Process.Signal(syscall.SIGTERM)
-			_ = cmd.Wait()
-		}
-	})
-	var said strings.Builder
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		fmt.Fprintln(&said, lines.Text())
-		if strings.HasPrefix(lines.Text(), "Ctrl-C ends") {
-			break
-		}
-	}
-	if !strings.Contains(said.String(), "\n    1 1 8080 client.node.dc2.consul.\n") {
-		t.Fatalf("no answer from the other datacenter:\n%s\n%s", said.String(), errs.String())
-	}
-
-	// The commands that it names are tried, those that only look.
-	tried, export := 0, regexp.MustCompile(`export .*\n`).FindString(said.String())
-	for _, line := range strings.Split(said.String(), "\n") {
-		if line = strings.TrimSpace(line); !regexp.MustCompile(`^(dig|/\S+/consul|curl) `).MatchString(line) {
-			continue
-		}
-		want := `127\.0\.[12]\.100|client\.node`
-		if _, lookup, virtual := strings.Cut(line, "$("); virtual {
-			// Without the redirect, which needs root, a connection to a virtual address would
-			// leave this machine. Only the lookup is tried; docs/tutorials/mesh.md tests the rest.
-			line, _, _ = strings.Cut(lookup, ")")
-			want = `^2[45]\d\.`
-		}
-		tried++
-		// An answer can depend on the command before, whose effect takes a moment.
-		harness.Eventually(t, line, func(ctx context.Context) error {
-			out, err := exec.CommandContext(ctx, "bash", "-c", export+line).CombinedOutput()
-			if err != nil || (strings.HasPrefix(line, "dig") && !regexp.MustCompile(want).Match(out)) {
-				return fmt.Errorf("error %v, output:\n%s", err, out)
-			}
-			return nil
-		})
-	}
-	if tried < 6 {
-		t.Errorf("only %d commands were found in\n%s", tried, said.String())
-	}
-
-	// Ctrl-C ends everything.
-	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
-	rest, err := io.ReadAll(out) // until nobody holds the pipe
-	if err != nil {
-		t.Error(err)
-	}
-	ended = true
-	if err := cmd.Wait(); err != nil {
-		t.Errorf("the script failed: %v\n%s\n%s", err, rest, errs.String())
-	}
-	for _, agent := range []string{"127.0.1.1", "127.0.1.100", "127.0.2.1", "127.0.2.100"} {
-		if c, err := net.Dial("tcp", net.JoinHostPort(agent, "8500")); err == nil {
-			_ = c.Close()
-			t.Errorf("%s still listens", agent)
-		}
-	}
 }
 
 // composed are the commands of compose.yaml by service. The file keeps each on

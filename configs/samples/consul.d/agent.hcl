@@ -20,8 +20,13 @@ bootstrap_expect = 1
 # an address that they can reach, such as "10.0.0.5" or "{{ GetPrivateIP }}".
 bind_addr = "127.0.0.1"
 
-# The addresses on which DNS and HTTP listen, separated by spaces.
+# The addresses on which DNS and HTTP listen, separated by spaces. Commands look
+# for the agent at 127.0.0.1.
 client_addr = "127.0.0.1"
+
+# To let other machines ask with "dig @THIS-MACHINE -p 8600", add this machine's
+# address for DNS. HTTP then stays on loopback.
+# addresses { dns = "127.0.0.1 10.0.0.5" }
 
 # The web UI is at http://127.0.0.1:8500/ui/. To open it from another machine,
 # run this command there:
@@ -36,6 +41,10 @@ ui_config {
 
 # retry_join = ["10.0.0.6", "10.0.0.7"]    # other agents in this datacenter
 # encrypt    = ""                          # the gossip key; create one with "consul keygen"
+
+# To resolve names such as web.service.dc2.consul, join the datacenters.
+# primary_datacenter = "dc1"               # the first datacenter; the same on all agents
+# retry_join_wan     = ["10.1.0.5"]        # servers of another datacenter; only on servers
 
 # A server saves backups automatically. These are the defaults; see docs/guides/backup.md.
 # snapshots {
