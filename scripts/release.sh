@@ -15,9 +15,16 @@ VERSION=$("$NATIVE" version | sed -n '1s/^Consul v//p')
 export NATIVE VERSION LC_ALL=C CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath' GOAMD64=v1 GOARM64=v8.0 GOARM=7
 
 # The newest patch of Go that is known to fix a part which the product uses. Each list of libraries records the version of the build.
+# An older Go downloads that patch through the module proxy.
 patched=go1.26.12 used=$("$go" env GOVERSION)
-echo "building with $used"
-printf '%s\n' "$patched" "$used" | sort -C -V || echo "warning: $used lacks the security fixes of $patched; update Go before you publish" >&2
+if ! printf '%s\n' "$patched" "$used" | sort -C -V; then
+	if GOTOOLCHAIN=$patched "$go" version >/dev/null; then
+		export GOTOOLCHAIN=$patched
+	else
+		echo "warning: $used lacks the security fixes of $patched, which could not be downloaded; update Go before you publish" >&2
+	fi
+fi
+echo "building with $("$go" env GOVERSION)"
 
 work=$(mktemp -d "$build/release.XXXXXX")
 trap 'rm -rf "$work"' EXIT
