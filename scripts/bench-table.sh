@@ -1,6 +1,6 @@
 #!/bin/bash
 # bench-table.sh BINARY DIR: runs the benchmarks behind docs/internals/performance.md, keeps their output in DIR, and prints that
-# page's table. ONLY picks benchmarks, and the others keep their last output. It needs root and an idle machine.
+# page's tables. ONLY picks benchmarks, and the others keep their last output. It needs root and an idle machine.
 # It fails if a benchmark of this run fails, or if a figure is missing from a benchmark's output.
 set -euo pipefail
 binary=$(realpath "$1") dir=$(realpath -m "$2") go=${GO:-go}
@@ -41,37 +41,57 @@ figure() {
 median() { figure dns "^\Q$1\E +\K[\d.]+(?= of)"; }
 metric() { figure "${2:-http}" "[\d.]+(?= \Q$1\E(\s|$))" "${3:-1}"; }
 beside() { echo "$(median "$1: consul") µs | $2: $(median "$1: $2") µs"; }
-busy() { # load: the p99 at the server, at the client agent and at NSD, which begin the first three groups of columns
-	local row="^two-cores +$1 +current " group='\|[^|]*' p99='\| +\K[\d.]+'
-	echo "$(figure busy "$row$p99"); $(figure busy "$row$group$p99") ms | NSD: $(figure busy "$row$group$group$p99") ms"
+p99() { # load, group of columns: 0 is the server, 1 the client agent, and 2 NSD
+	figure busy "^two-cores +$1 +current (?:\|[^|]*){$2}\| +\K[\d.]+"
 }
-mesh() { echo "$(figure mesh "$1[^|]*\| \K\d+") $2 | HAProxy: $(figure mesh "$1[^|]*\| \d+ \| \K\d+") $2"; }
-agents() { echo "$(figure agents "$1" 1)${2:-}; $(figure agents "$1" 2)${2:-}"; }
+busy() { echo "$(p99 "$1" 0) ms | $(p99 "$1" 1) ms | $(p99 "$1" 2) ms"; }
+mesh() { echo "$(figure mesh "$1[^|]*\| \K\d+") $2 | $(figure mesh "$1[^|]*\| \d+ \| \K\d+") $2"; }
+agents() { echo "$(figure agents "$1" 1)${2:-} | $(figure agents "$1" 2)${2:-}"; }
 
 tee "$dir/table.md" <<TABLE
-| case | consul | peer |
+## The main figures
+
+| Case | consul | Peer |
 |---|---|---|
-| **DNS: CPU for a query** | | a bare UDP echo: $(median 'A, 3 records: echo') µs |
+| CPU for an SRV query of 3 instances | $(beside 'SRV, 3 + 3 records' NSD) |
+| CPU for a query among 200,000 services | $(beside '200000 names, A' NSD) |
+| CPU for one of 100,000 cached outside names | $(beside cached unbound) |
+| 99th percentile of DNS at a server while 200 clients list all checks | $(p99 list200 0) ms | NSD beside it: $(p99 list200 2) ms |
+| from a write in one site to the answer in another, on loopback | $(figure sites 'median \K[\d.]+') ms | |
+| from a change to the last of 1,000 agents | $(figure agents 'a change is.*, \K[^;]+') | |
+| a server's memory for an instance | $(metric KiB/instance) KiB | |
+
+## All figures
+
+| CPU for a DNS query | consul | Peer |
+|---|---|---|
+| no work at all | | a bare UDP echo: $(median 'A, 3 records: echo') µs |
 | A, 3 instances | $(beside 'A, 3 records' NSD) |
-| SRV, 3 instances | $(beside 'SRV, 3 + 3 records' NSD) |
 | NXDOMAIN | $(beside NXDOMAIN NSD) |
 | A, 500 instances | $(beside 'A, a name of 500' NSD), truncated |
-| one of 200,000 services | $(beside '200000 names, A' NSD) |
-| the same, with 1,000 changes a second | $(median 'the same, 1,000 changes/s: consul') µs | |
+| one of 200,000 services, with 1,000 changes a second | $(median 'the same, 1,000 changes/s: consul') µs | |
 | one of 100,000 records | $(median '100,000 records: server') µs | NSD: $(median '100,000 records: NSD') µs |
 | a weighted answer | $(beside 'weighted, 3' gdnsd) |
-| a split; a failover; a stale answer | $(median 'split over two datacenters'); $(median 'failover past a lost datacenter'); $(median stale) µs | |
-| a remote name at a client agent | $(median 'A of the other datacenter, client') µs | a local one: $(median 'the same at a client') µs |
+| a split | $(median 'split over two datacenters') µs | |
+| a failover | $(median 'failover past a lost datacenter') µs | |
+| a stale answer | $(median stale) µs | |
+| a local name at a client agent | $(median 'the same at a client') µs | |
+| a remote name at a client agent | $(median 'A of the other datacenter, client') µs | |
 | over TCP, pipelined | $(median 'A over TCP, 8 x 32 pipelined') µs | |
-| one of 100,000 cached outside names | $(beside cached unbound) |
 | an uncached outside name | $(beside uncached unbound) |
-| **DNS: other costs** | | |
+
+| Other costs of DNS | consul | Peer |
+|---|---|---|
 | memory for a cached outside name | $(median 'memory: consul') bytes | unbound: $(median 'memory: unbound') bytes |
-| 99th percentile of latency at a server; at a client agent | $(median 'at a server'); $(median 'at a client') µs | echo: $(median echo) µs |
-| queries lost meanwhile | $(figure dns '^overload at a server: lost \K\d+'); $(figure dns '^overload at a client: lost \K\d+') | |
+| 99th percentile of latency at a server | $(median 'at a server') µs | echo: $(median echo) µs |
+| the same at a client agent | $(median 'at a client') µs | |
+| queries lost meanwhile at a server | $(figure dns '^overload at a server: lost \K\d+') | |
+| the same at a client agent | $(figure dns '^overload at a client: lost \K\d+') | |
 | import of 100,000 records | $(figure dns '100000 records took \K\d+') ms | |
 | one of them changes, until a client agent answers it | $(figure dns 'large zone.*answered after \K\S+') | |
-| **DNS: 99th percentile at a busy server; at its client agent** | | |
+
+| 99th percentile of DNS under load | Server | Its client agent | NSD |
+|---|---|---|---|
 | idle | $(busy idle) |
 | 150 changes a second | $(busy changes) |
 | 200 clients list all checks | $(busy list200) |
@@ -82,7 +102,9 @@ tee "$dir/table.md" <<TABLE
 | 1,000 HTTPS clients reconnect | $(busy https1000) |
 | snapshots | $(busy snapshots) |
 | drains of single nodes | $(busy drains) |
-| **HTTP API and storage** | | |
+
+| HTTP API and storage | consul | Peer |
+|---|---|---|
 | CPU for a read of a key | $(metric CPU-us/key) µs | ratio to bare \`net/http\`: $(metric key/bare) |
 | CPU for the health of 100 instances | $(metric CPU-us/100-instances) µs | ratio to bare \`net/http\`: $(metric 100-instances/bare) |
 | CPU of three servers for a read at a follower | $(metric cpu-us/follower-default) µs | with \`?stale\`: $(metric cpu-us/follower-stale) µs |
@@ -90,29 +112,40 @@ tee "$dir/table.md" <<TABLE
 | memory for a blocking query | $(metric KiB/watcher) KiB | bare \`net/http\`: $(metric floor-KiB/watcher) KiB |
 | KV writes a second, 1 writer | $(metric writes/s writes) | bare Raft: $(metric bare-writes/s writes) |
 | KV writes a second, 64 writers | $(metric writes/s writes 3) | bare Raft: $(metric bare-writes/s writes 3) |
-| registrations a second at a client agent, 1 writer; 64 | $(metric client-one-writer/s); $(metric client/s) | |
-| a server's memory for an instance; for a key of 100 bytes | $(metric KiB/instance) KiB; $(metric B/key) bytes | |
+| registrations a second at a client agent, 1 writer | $(metric client-one-writer/s) | |
+| the same with 64 writers | $(metric client/s) | |
+| a server's memory for a key of 100 bytes | $(metric B/key) bytes | |
 | a killed server with 30,000 instances answers DNS | $(metric 'restart-ms(median)') ms | |
-| a million keys: a snapshot; a restart | $(metric snapshot-s) s; $(metric keys-restart-s) s | |
-| CPU for a check over TCP; HTTP; HTTPS | $(metric cpu-us/op checks 3); $(metric cpu-us/op checks 1); $(metric cpu-us/op checks 2) µs | |
-| **Service mesh, both ends** | | |
+| a snapshot of a million keys | $(metric snapshot-s) s | |
+| a restart with a million keys | $(metric keys-restart-s) s | |
+| CPU for a check over TCP | $(metric cpu-us/op checks 3) µs | |
+| CPU for a check over HTTP | $(metric cpu-us/op checks 1) µs | |
+| CPU for a check over HTTPS | $(metric cpu-us/op checks 2) µs | |
+
+| Service mesh, both ends | consul | HAProxy |
+|---|---|---|
 | CPU for a GB | $(mesh 'CPU per GB' ms) |
 | CPU for a new connection | $(mesh 'CPU per new connection' µs) |
 | memory for an idle connection | $(mesh 'memory per idle connection' KB) |
 | time to the first byte | $(mesh 'time to the first byte' µs) |
 | 99th percentile of round trips of 1 KB | $(mesh '1 KB round trips' µs) |
-| **Three servers with 1,000 agents; with 10,000** | | idle and alone: $(figure agents 'alone: \K[\d.]+') % of a core |
-| CPU of all servers for an idle agent | $(agents 'idle: \K[\d.]+' ' %') of a core | |
-| their memory for an agent | $(agents 'memory: \K\d+' ' KiB') | |
-| an idle agent's traffic in a minute, without gossip | $(agents 'traffic: \K\d+') bytes | |
-| a change has reached all agents | $(agents 'a change is.*, \K[^;]+') | |
-| all agents have confirmed a drain | $(agents 'a drain is confirmed.* after \K[^;]+') | |
-| all agents have reported their lookups | $(agents 'of all names after \K[^;]+') | |
-| all agents are current after a restart of all servers | $(agents 'restarted:.*, \K[^;]+') | |
-| **A hub with 40 sites** | | idle and alone: $(figure sites 'alone: \K[\d.]+') % of a core, $(figure sites 'alone:.* \K\d+') MiB |
-| CPU for an idle link; all its memory | $(figure sites '[\d.]+(?= % for each link)') % of a core; $(figure sites 'each link, \K\d+') MiB | |
+
+| Three servers | 1,000 agents | 10,000 agents |
+|---|---|---|
+| CPU of all servers before the agents connect, in % of a core | $(agents 'alone: \K[\d.]+') |
+| their CPU for an idle agent, in % of a core | $(agents 'idle: \K[\d.]+') |
+| their memory for an agent | $(agents 'memory: \K\d+' ' KiB') |
+| an idle agent's traffic in a minute, without gossip | $(agents 'traffic: \K\d+' ' bytes') |
+| a change has reached all agents | $(agents 'a change is.*, \K[^;]+') |
+| all agents have confirmed a drain | $(agents 'a drain is confirmed.* after \K[^;]+') |
+| all agents have reported their lookups | $(agents 'of all names after \K[^;]+') |
+| all agents are current after a restart of all servers | $(agents 'restarted:.*, \K[^;]+') |
+
+| A hub | With 40 sites | Alone |
+|---|---|---|
+| CPU when idle, in % of a core | $(figure sites '[\d.]+(?= % for each link)') for each link | $(figure sites 'alone: \K[\d.]+') |
+| memory | $(figure sites 'each link, \K\d+') MiB | $(figure sites 'alone:.* \K\d+') MiB |
 | an idle link's traffic in a minute | $(figure sites '[\d.]+(?= KB with it)') KB | |
-| from a write in one site to the answer in another | $(figure sites 'median \K[\d.]+') ms | |
 TABLE
 
 status=0
