@@ -40,6 +40,7 @@ type Source struct {
 	// outdated.
 	Version uint64
 	Index   uint64 // raft index of the service's last change
+	Cluster string // the raft cluster of Index, if it is known
 	// Vanished is view.State.Vanished. A service that has come and gone leaves Version as it was.
 	Vanished uint64
 }
@@ -52,7 +53,7 @@ func (s Source) confirms(e *entry) bool {
 
 // versionOf returns s.Version, or 0 if the view has a change that the answer lacks. A slow path can delay an answer for seconds.
 func (s Source) versionOf(a *Answer) uint64 {
-	if a.Applied.Index != 0 && a.Applied.Index < s.Index {
+	if a.Applied.Index != 0 && a.Applied.Index < max(s.Index, s.Vanished) {
 		return 0
 	}
 	return s.Version

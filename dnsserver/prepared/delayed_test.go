@@ -13,15 +13,19 @@ import (
 	"consul.internal/model/query"
 )
 
-// TestDelayedReplyIsStale checks that the reply of a watch does not pass for current if the view has a later change (R3).
+// TestDelayedReplyIsStale checks that the reply of a watch does not pass for current if the view has a later change, or a later
+// removal of the service (R3).
 func TestDelayedReplyIsStale(t *testing.T) {
+	delayReply(t, func(index uint64) prepared.Source { return prepared.Source{Current: true, Far: true, Version: index, Index: index} })
+	delayReply(t, func(index uint64) prepared.Source { return prepared.Source{Current: true, Far: true, Version: index, Vanished: index} })
+}
+
+func delayReply(t *testing.T, viewAt func(index uint64) prepared.Source) {
 	synctest.Test(t, func(t *testing.T) {
 		var viewed atomic.Uint64
 		viewed.Store(1)
 		cfg := prepared.DefaultConfig()
-		cfg.Source = func(string, string) prepared.Source {
-			return prepared.Source{Current: true, Far: true, Version: viewed.Load(), Index: viewed.Load()}
-		}
+		cfg.Source = func(string, string) prepared.Source { return viewAt(viewed.Load()) }
 		replies := make(chan uint64, 1)
 		c := prepared.New(cfg, func(ctx context.Context, _ authdns.PreparedQuery, _ uint64) (prepared.Answer, error) {
 			select {
@@ -47,6 +51,32 @@ func TestDelayedReplyIsStale(t *testing.T) {
 		arrives(2, true)
 		arrives(3, false)
 	})
+}
+
+// TestEmptyResultOutlivesSession checks that a late run gets the last empty result while the view opens a new session with the same cluster.
+func TestEmptyResultOutlivesSession(t *testing.T) {
+	for cluster, wantFailure := range map[string]bool{"first": false, "replaced": true} {
+		synctest.Test(t, func(t *testing.T) {
+			var source atomic.Pointer[prepared.Source]
+			source.Store(&prepared.Source{Current: true, Far: true, Session: 10, Version: 13, Index: 3, Cluster: "first"})
+			cfg := prepared.DefaultConfig()
+			cfg.Source = func(string, string) prepared.Source { return *source.Load() }
+			c := prepared.New(cfg, func(context.Context, authdns.PreparedQuery, uint64) (prepared.Answer, error) {
+				<-time.After(700 * time.Millisecond)
+				return prepared.Answer{Result: authdns.Result{Service: "web"}, Applied: query.Position{Cluster: "first", Index: 5}}, nil
+			})
+			defer c.Close()
+			ask := authdns.PreparedQuery{Name: "q", Datacenter: "far"}
+			if _, err := c.Execute(t.Context(), ask); err == nil {
+				t.Fatal("the first lookup is answered before its run has ended")
+			}
+			<-time.After(time.Minute)
+			source.Store(&prepared.Source{Far: true, Session: 20, Version: 23, Index: 3, Cluster: cluster})
+			if res, err := c.Execute(t.Context(), ask); (err != nil) != wantFailure || res.Stale == wantFailure {
+				t.Errorf("with a view of the cluster %q, Execute returned Stale = %t and the error %v", cluster, res.Stale, err)
+			}
+		})
+	}
 }
 
 // TestServiceThatHasComeAndGone checks that a view without the service does not confirm instances from before it vanished (R3).

@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
+	"consul.internal/model/query"
 )
 
 // Empty results are not cached, so each DNS query runs the prepared query again. But on a far or busy path every such run ends after
@@ -34,8 +35,9 @@ func (c *Cache) noteDenial(k key, r reply) {
 
 // covers reports whether the view has no change of the service that the denial lacks. The denial may be ahead of the view.
 func (d *denial) covers(s Source) bool {
-	applied := d.answer.Applied.Index
-	return s.Version == d.version || (s.Session == d.session && applied != 0 && s.Index <= applied)
+	applied := d.answer.Applied
+	sameLog := s.Session == d.session || applied.Comparable(query.Position{Cluster: s.Cluster})
+	return s.Version == d.version || (sameLog && applied.Index != 0 && s.Index <= applied.Index)
 }
 
 // meanwhile returns the result for a DNS query whose run is late. That is the remembered denial, or the cached instances, which a watch may
