@@ -58,6 +58,24 @@ func TestCutPortOfStreams(t *testing.T) {
 	})
 }
 
+// TestResetDiscardsRetransmission closes a stream with a reset after a cut has healed, but before the sender's next retransmission.
+func TestResetDiscardsRetransmission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New(1)
+		a, b := dialed(t, n)
+		port := b.LocalAddr().(*net.TCPAddr).AddrPort().Port()
+		n.CutPort(ipA, ipB, port)
+		write(t, a, "late")
+		<-time.After(10 * time.Second)
+		n.HealPort(ipA, ipB, port)
+		_ = a.(*conn).SetLinger(0) // it cannot fail
+		a.Close()
+		if size, err := b.Read(make([]byte, 4)); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("Read gives %d bytes and %v, want a reset", size, err)
+		}
+	})
+}
+
 func TestStrandAndReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New(1)

@@ -43,7 +43,7 @@ type pipe struct {
 	queue []segment
 	size  int       // bytes in queue
 	last  time.Time // arrival time of the latest segment, to preserve order
-	retry time.Time // after a cut, nothing enters a Line before this retransmission
+	retry time.Time // after a cut, nothing leaves the sender before this retransmission
 	deaf  bool      // the reader has closed, so further data is discarded
 	lost  bool      // see Net.Strand
 	// moved is shared by both directions of the stream, because a blocked writer waits both for
@@ -105,6 +105,7 @@ func (n *Net) release(p *pipe, now time.Time) {
 		}
 		if beat.IsZero() {
 			beat = nextRetry(s.sent, now)
+			p.retry = beat
 		}
 		s.at = p.arrival(beat.Add(n.lateness(p.link)))
 	}
@@ -307,7 +308,8 @@ func (c *conn) closeLocked() {
 		return
 	}
 	c.closed = true
-	if c.resets && (c.out.lost || c.net.stalled(c.out.link) || c.net.ports[c.out.dial] == dropAll) {
+	unsent := c.out.lost || c.net.stalled(c.out.link) || c.net.ports[c.out.dial] == dropAll || time.Now().Before(c.out.retry)
+	if c.resets && unsent {
 		c.net.sever(c.out, time.Now())
 	} else {
 		c.net.send(c.out, segment{end: gone})
