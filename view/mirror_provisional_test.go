@@ -199,6 +199,30 @@ func TestFirstLookupAfterRestore(t *testing.T) {
 	})
 }
 
+// TestRenewalAtDoubtingRelay renews a client agent's secret while its relay waits for a name that has changed. The new subscription must not
+// end the relay's doubt, because the client agent still holds the old instances (R3).
+func TestRenewalAtDoubtingRelay(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newFarSite(t)
+		want(t, "at first", say(s.client, t, "web"), "web: a/w b/w")
+		time.Sleep(5 * time.Second)
+		s.far.count(func() { s.far.lag = 8 * time.Second })
+		s.server.SetToken(view.Token{Secret: "renewed", Renewed: true})
+		s.origin.apply(6, gone("a", "w"))
+		time.Sleep(3 * time.Second)
+		s.client.SetToken(view.Token{Secret: "renewed", Renewed: true})
+		time.Sleep(2 * time.Second)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if web, st, _ := s.client.Service(ended, "", "web"); web == nil || !st.Stale {
+			t.Errorf("the client agent has web as %+v with %+v, want its last known answer as stale", web, st)
+		}
+		s.far.count(func() { s.far.lag = 0 })
+		time.Sleep(time.Minute)
+		want(t, "after the Asks", say(s.client, t, "web"), "web: b/w")
+	})
+}
+
 // TestChangeDuringRenewal changes the catalog while the Asks with a new secret are on their way. The server's events still belong to the
 // former Asks, so its heartbeats must not confirm what those events would have changed (R1, R3).
 func TestChangeDuringRenewal(t *testing.T) {

@@ -58,6 +58,7 @@ type relaySubscription struct {
 	session     *relaySession
 	entry       *entry // nil for the name index and for KindFull
 	unconfirmed bool   // answered earlier, but the mirror's session does not confirm the value now
+	renews      bool   // replaces a subscription whose value the subscriber still holds, and which heartbeats still confirm
 	last        *value
 	index       indexChanges // unsent changes to the name index
 	sending     bool         // for KindFull: the copy is being served, so changes are queued
@@ -73,10 +74,18 @@ type indexChanges struct {
 // name index is resent instead.
 const maxIndexChanges = 4096
 
-// doubt marks an answered subscription as unconfirmed, so that the session's heartbeats carry no position. That includes a heartbeat
-// that is already queued, because the last change before it may now stay unsent.
+// value returns the mirror's value of sub's subject, or nil.
+func (sub *relaySubscription) value() *value {
+	if sub.entry == nil {
+		return sub.session.m.index.absent
+	}
+	return sub.entry.value.Load()
+}
+
+// doubt marks an answered or renewed subscription as unconfirmed, so that the session's heartbeats carry no position. That includes a
+// heartbeat that is already queued, because the last change before it may now stay unsent.
 func (sub *relaySubscription) doubt() {
-	if !sub.answered || sub.unconfirmed || sub.full != nil {
+	if (!sub.answered && !sub.renews) || sub.unconfirmed || sub.full != nil {
 		return
 	}
 	s := sub.session

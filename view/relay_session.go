@@ -48,6 +48,7 @@ func (s *relaySession) Send(a Ask) error {
 		return nil
 	}
 	old := s.subscriptions[a.Subject]
+	doubted := old != nil && old.unconfirmed
 	if old != nil {
 		s.drop(old)
 	}
@@ -65,7 +66,7 @@ func (s *relaySession) Send(a Ask) error {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, End: EndLimit})
 	}
 	sub := &relaySubscription{subscription: newSubscription(a), session: s}
-	sub.held = old != nil && old.held
+	sub.held, sub.renews = old != nil && old.held, old != nil && (old.answered || old.renews)
 	if a.Subject.Kind == KindFull {
 		return s.startFull(sub, a)
 	}
@@ -92,6 +93,9 @@ func (s *relaySession) Send(a Ask) error {
 	}
 	s.subscriptions[a.Subject] = sub
 	s.mark(sub)
+	if v := sub.value(); doubted && (v == nil || !m.upstream.current(v)) {
+		sub.doubt()
+	}
 	if a.Hurry && sub.entry != nil && s.current(sub, m.deps.Clock.Now()) == nil && len(s.ends) < maxEnds/2 {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, Unknown: true})
 	}
@@ -162,10 +166,7 @@ func (s *relaySession) heartbeat(now time.Time) *pendingBeat {
 // next change or heartbeat queues the subscription again.
 func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	m := s.m
-	v := m.index.absent
-	if sub.entry != nil {
-		v = sub.entry.value.Load()
-	}
+	v := sub.value()
 	if v == nil {
 		return nil
 	}
