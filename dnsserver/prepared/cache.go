@@ -82,10 +82,12 @@ type entry struct {
 	key
 	answer  Answer
 	asOf    time.Time // when the answer was confirmed; zero if it was loaded from the cache file
+	viewed  time.Time // when the answer or an earlier one was current according to the view; see follow
 	watch   *watch    // keeps the answer up to date; optional
 	version uint64    // Source.Version at asOf
 	late    bool      // the answer came after its DNS query had stopped waiting
 	overdue int       // number of unfinished executions that DNS queries have stopped waiting for
+	repairs int       // number of runs that follow has started since the last query or confirmation
 	used    time.Time // time of the last query
 	failed  time.Time // time of the last failed fetch; zero after a success
 }
@@ -117,7 +119,7 @@ func (c *Cache) get(k key) (_ *entry, generation uint64) {
 	}
 	c.lru.MoveToFront(el)
 	e := el.Value.(*entry)
-	e.used = time.Now()
+	e.used, e.repairs = time.Now(), 0
 	return new(*e), c.generation
 }
 

@@ -32,10 +32,11 @@ type Config struct {
 // The cache's own blocking queries cannot tell an idle server from a dead one. The views can, because they receive heartbeats. The
 // alternative, polling, would cost one call per second for each query and agent.
 type Source struct {
-	Current bool   // the datacenter is reachable and has a leader
-	Far     bool   // a call to the datacenter's servers needs more time than Config.FetchTimeout
-	Local   bool   // the query is executed in this process, without waiting for another machine
-	Session uint64 // identifies the session that keeps the view current; 0 if there is none
+	Current bool          // the datacenter is reachable and has a leader
+	Age     time.Duration // how long ago the view of the service was last known to be current
+	Far     bool          // a call to the datacenter's servers needs more time than Config.FetchTimeout
+	Local   bool          // the query is executed in this process, without waiting for another machine
+	Session uint64        // identifies the session that keeps the view current; 0 if there is none
 	// Version changes when the service changes or the view switches servers. A watched result with a different version may be
 	// outdated.
 	Version uint64

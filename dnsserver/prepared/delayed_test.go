@@ -16,8 +16,12 @@ import (
 // TestDelayedReplyIsStale checks that the reply of a watch does not pass for current if the view has a later change, or a later
 // removal of the service (R3).
 func TestDelayedReplyIsStale(t *testing.T) {
-	delayReply(t, func(index uint64) prepared.Source { return prepared.Source{Current: true, Far: true, Version: index, Index: index} })
-	delayReply(t, func(index uint64) prepared.Source { return prepared.Source{Current: true, Far: true, Version: index, Vanished: index} })
+	delayReply(t, func(index uint64) prepared.Source {
+		return prepared.Source{Current: true, Far: true, Version: index, Index: index}
+	})
+	delayReply(t, func(index uint64) prepared.Source {
+		return prepared.Source{Current: true, Far: true, Version: index, Vanished: index}
+	})
 }
 
 func delayReply(t *testing.T, viewAt func(index uint64) prepared.Source) {
@@ -99,10 +103,10 @@ func TestServiceThatHasComeAndGone(t *testing.T) {
 		defer c.Close()
 		for _, index := range []uint64{4, 5, 6} {
 			vanished.Store(index)
+			<-time.After(3 * time.Second)
 			if res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); err != nil || res.Stale != (index > 5) {
 				t.Errorf("for a service that vanished at index %d, Execute returned Stale = %t and %v", index, res.Stale, err)
 			}
-			<-time.After(3 * time.Second)
 		}
 	})
 }

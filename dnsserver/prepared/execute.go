@@ -84,7 +84,8 @@ func (c *Cache) await(ctx context.Context, r *run, far bool) {
 
 // recent reports whether the answer was confirmed within steer.StaleAfter.
 func (e *entry) recent(clock boottime.Clock) bool {
-	return clock.Since(e.asOf) <= steer.StaleAfter && (e.answer.Confirmed.IsZero() || clock.Since(e.answer.Confirmed) <= steer.StaleAfter)
+	within := func(t time.Time) bool { return clock.Since(t) <= steer.StaleAfter }
+	return (!e.viewed.IsZero() && within(e.viewed)) || (within(e.asOf) && (e.answer.Confirmed.IsZero() || within(e.answer.Confirmed)))
 }
 
 // keepsUp reports whether the servers are slow but working: the cached answer is recent, although it arrived after its DNS query
@@ -109,6 +110,7 @@ type run struct {
 	generation uint64
 	version    uint64 // Source.Version before the run
 	session    uint64 // Source.Session before the run
+	unasked    bool   // no DNS query waits for the run
 	began      time.Time
 	failsOver  chan struct{} // closed when the servers report that the query must fail over to other datacenters
 	done       chan struct{}
@@ -219,7 +221,10 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		r.err = fault.Newf(fault.Unavailable,
 			"prepared query %q has no instance in the datacenters that answer, and %s does not answer", r.name, a.Unknown[0])
 	}
-	e := c.entry(r.key)
+	e, used := c.entry(r.key), time.Now()
+	if r.unasked && e != nil {
+		used = e.used
+	}
 	failed := err != nil && !gone(a, err)
 	silent := e != nil && a.Service == e.answer.Service && slices.Contains(a.Unknown, e.answer.Datacenter)
 	switch {
@@ -236,7 +241,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	case err == nil && !gone(a, err) && c.mayStore(r, &a):
 		// Empty results are not cached: query templates match arbitrary names, which would fill the cache.
 		e = c.set(r.key, a)
-		e.used, e.asOf, e.version, e.late = time.Now(), r.began, a.witnessed(c.cfg.Clock, r.version), r.abandoned
+		e.used, e.asOf, e.version, e.late = used, r.began, a.witnessed(c.cfg.Clock, r.version), r.abandoned || r.unasked
 		c.rewatch(e, r.ask)
 	}
 	if d := c.denials[r.key]; d != nil && err == nil && a.Applied.Comparable(d.answer.Applied) && a.Applied.Before(d.answer.Applied) {
@@ -245,8 +250,8 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 	if !failed {
 		delete(c.denials, r.key)
 	}
-	if (r.abandoned || r.datacenter != "") && r.generation == c.generation { // the next run at a remote datacenter may be late
+	if (r.abandoned || r.unasked || r.datacenter != "") && r.generation == c.generation { // the next run at a remote datacenter may be late
 		c.noteDenial(r.key, reply{a, err, r.began, r.version, r.session})
-		c.watchDenial(r.key, time.Now())
+		c.watchDenial(r.key, used)
 	}
 }

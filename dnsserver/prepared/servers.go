@@ -58,7 +58,7 @@ func (q *Servers) source(datacenter, service string) Source {
 		return s
 	}
 	svc, own, _ := q.Views.Service(ctx, datacenter, service)
-	s.Vanished, s.Cluster = own.Vanished, own.Cluster
+	s.Vanished, s.Cluster, s.Age = own.Vanished, own.Cluster, max(st.Age, own.Age)
 	if svc != nil {
 		s.Version, s.Index = s.Version+svc.Index, svc.Index
 		s.Current = s.Current && !own.Stale // svc.Index may miss changes until the new session has confirmed it

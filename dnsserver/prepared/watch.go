@@ -21,6 +21,7 @@ func (c *Cache) rewatch(e *entry, ask authdns.PreparedQuery) {
 	w, index, service := &watch{cancel}, e.answer.Index, e.answer.Service
 	e.watch = w
 	c.watched++
+	c.wg.Go(func() { c.follow(ctx, e.key) })
 	c.wg.Go(func() {
 		defer cancel()
 		for {
