@@ -85,8 +85,8 @@ finish() {
 	trap '' INT TERM
 	rm -f "$dir/start"
 	for name in "${names[@]}"; do rm -f "$dir/$name/pid"; done
-	kill -TERM ${pids[*]-} ${others[*]-} 2>/dev/null || true
-	for pid in ${pids[*]-}; do
+	for pid in "${pids[@]}" "${others[@]}"; do kill -TERM "$pid" 2>/dev/null || true; done
+	for pid in "${pids[@]}"; do
 		while kill -0 "$pid" 2>/dev/null; do
 			[ $SECONDS -lt $until ] || kill -KILL "$pid" 2>/dev/null || true
 			sleep 0.05

@@ -60,7 +60,8 @@ func leaveCommand(a *command.App) *command.Command {
 			"the other members list it as left rather than failed, and its process exits.\n\n"+
 			"The package's unit stays enabled, so the agent joins again when the machine boots.").WithClient(false)
 	c.ForArgument = func(word string) string {
-		return `The command stops the agent that it talks to, so run it on that machine. To remove a dead node, use "consul force-leave ` + word + `".`
+		return "The command stops the agent that it talks to, so run it on that machine. " +
+			`To remove a dead node, use "consul force-leave ` + shell.Args(word) + `".`
 	}
 	return c.DoWithClient(func(client *api.Client) error {
 		var result struct{ Unheard bool }
