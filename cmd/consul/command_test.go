@@ -26,7 +26,7 @@ func TestExitCodesAndStreams(t *testing.T) {
 		code     int
 		out, err string // regular expressions; "" means nothing was printed
 	}{
-		{nil, 127, "", `^Usage: consul \[--version\] \[--help\] <command> \[<args>\]\n\nAvailable commands are:\n`},
+		{nil, 127, "", `^Usage: consul \[--version\] \[--help\] <command> \[<args>\]\n\nService discovery by DNS\. (.+\n)+\nAvailable commands are:\n`},
 		{[]string{"bogus"}, 127, "", `(?s)^Usage: consul .*\nThere is no command "bogus"\n$`},
 		{[]string{"memebrs", "-detailed"}, 127, "", `^There is no command "memebrs"; the nearest is "members"\n$`},
 		{[]string{"peering", "list"}, 127, "", `^There is no command "peering": it belongs to the service mesh`},

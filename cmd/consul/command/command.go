@@ -11,8 +11,6 @@ import (
 	"github.com/hashicorp/cli"
 	"github.com/hashicorp/consul/api"
 	"github.com/posener/complete"
-
-	"consul.internal/internal/shell"
 )
 
 // App holds the standard input, output and error streams that commands use.
@@ -37,7 +35,7 @@ type Command struct {
 	Service bool
 	// Verbatim is how many arguments are data even if they look like flags, such as the key and the value of "kv put".
 	Verbatim int
-	// ForArgument is optional, for a command that takes no arguments. It returns advice for a user who has given one, quoted for a shell.
+	// ForArgument is optional, for a command that takes no arguments. It returns advice for a user who has given one.
 	ForArgument func(word string) string
 
 	asJSON    *bool // set by WithResult
@@ -108,7 +106,7 @@ func (c *Command) Run(args []string) int {
 		return 1
 	}
 	if c.ForArgument != nil && len(args) > 0 {
-		return c.Report(Failure("%s\n%s", NoArguments(args), c.ForArgument(shell.Word(args[0]))))
+		return c.Report(Failure("%s\n%s", NoArguments(args), c.ForArgument(args[0])))
 	}
 	defer func() {
 		for _, t := range c.idle {

@@ -13,6 +13,7 @@ import (
 	"consul.internal/cmd/consul/await"
 	"consul.internal/cmd/consul/command"
 	lookupscmd "consul.internal/cmd/consul/lookups"
+	"consul.internal/internal/shell"
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 	"consul.internal/model/lookups"
@@ -67,6 +68,7 @@ With -wait, the exit code says whether the drain has arrived.
 	c.Narrowing("zone", "node", "datacenter", "service", "for")
 	c.NonEmpty("zone", "node", "datacenter", "service")
 	c.ForArgument = func(word string) string {
+		word = shell.Word(word)
 		return "A flag says what to drain, such as -node=" + word + ` or -zone=` + word + `. "consul drain -h" lists all flags and subcommands.`
 	}
 	return c.DoWithClient(func(client *api.Client) error {

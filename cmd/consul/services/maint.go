@@ -10,6 +10,7 @@ import (
 	"consul.internal/cmd/consul/await"
 	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/dryrun"
+	"consul.internal/internal/shell"
 	"consul.internal/model/arrival"
 	"consul.internal/model/preview"
 )
@@ -44,7 +45,7 @@ With -enable -wait, the exit code says whether the maintenance has arrived.
 	c.Narrowing("service")
 	c.NonEmpty("service")
 	c.ForArgument = func(word string) string {
-		return "The command acts on the node of the agent that it talks to. For one of its services, use -service=" + word + "."
+		return "The command acts on the node of the agent that it talks to. For one of its services, use -service=" + shell.Word(word) + "."
 	}
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {

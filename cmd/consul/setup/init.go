@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/cmd/consul/command"
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 )
@@ -57,7 +58,7 @@ Add machines with "consul invite"; see docs/guides/enrolment.md.`)
 	c.Exclusive("existing", "restore", "service")
 	c.Exclusive("existing", "restore", "domain")
 	c.NonEmpty("domain")
-	c.ForArgument = func(word string) string { return "To name the datacenter, use -datacenter=" + word + "." }
+	c.ForArgument = func(word string) string { return "To name the datacenter, use -datacenter=" + shell.Word(word) + "." }
 	c.Do = func(args []string) error {
 		if err := command.NoArguments(args); err != nil {
 			return err
