@@ -48,7 +48,7 @@ type parsed struct {
 func parseOnly(build func(*command.App) *command.Command, words ...string) (p parsed) {
 	var errs bytes.Buffer
 	c := build(&command.App{Out: &errs, Err: &errs})
-	c.Raw, c.ForArgument, c.Do = nil, nil, func(args []string) error {
+	c.Raw, c.Do = nil, func(args []string) error {
 		p.ran, p.args = true, args
 		return nil
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -32,7 +33,7 @@ func TestManual(t *testing.T) {
 			t.Errorf("reading %s gave %v, %s; want it to contain %q", file, err, text, want)
 		}
 	}
-	if _, out, _ := execute(t, "--help"); strings.Contains(out, "manual") {
+	if _, out, _ := execute(t, "--help"); regexp.MustCompile(`(?m)^ +manual\b`).MatchString(out) {
 		t.Errorf("the list of commands contains \"manual\": %s", out)
 	}
 	if code, _, errs := execute(t, "manual"); code != 1 || !strings.HasPrefix(errs, "One directory must be specified.") {

@@ -35,7 +35,7 @@ type Command struct {
 	Service bool
 	// Verbatim is how many arguments are data even if they look like flags, such as the key and the value of "kv put".
 	Verbatim int
-	// ForArgument is optional, for a command that takes no arguments. It returns advice for a user who has given one.
+	// ForArgument is optional, for a command whose Do refuses all arguments. It returns advice, which is added to that error.
 	ForArgument func(word string) string
 
 	asJSON    *bool // set by WithResult
@@ -105,15 +105,15 @@ func (c *Command) Run(args []string) int {
 		c.Fail("Error! %s", text)
 		return 1
 	}
-	if c.ForArgument != nil && len(args) > 0 {
-		return c.Report(Failure("%s\n%s", NoArguments(args), c.ForArgument(args[0])))
-	}
 	defer func() {
 		for _, t := range c.idle {
 			t.CloseIdleConnections() // the process may run more commands
 		}
 	}()
 	err = c.Do(args)
+	if err != nil && len(args) > 0 && c.ForArgument != nil {
+		err = Failure("%s\n%s", err, c.ForArgument(args[0]))
+	}
 	code := c.Report(cmp.Or(c.resultErr, err))
 	if c.hidden != nil {
 		c.hidden.warn(c.App)
