@@ -61,19 +61,20 @@ give_up() {
 	exit 1
 }
 
-# stay prints its standard input, and reports agents that end. The program $dir/start starts them again.
+# stay prints its standard input, and reports agents that end. The program $dir/start starts them again. If none has ended, its request holds
+# for five seconds, because "consul leave" returns before the agent's process exits.
 stay() {
-	local i asked=
-	trap 'asked=1' USR1
+	local i until=0
+	trap 'until=$((SECONDS + 5))' USR1
 	printf '#!/bin/sh\nkill -USR1 %d && echo "Starting the agents that have ended."\n' $$ >"$dir/start"
 	chmod +x "$dir/start"
 	cat
 	while sleep 0.2 || true; do
 		all_running || echo "The rest keeps running. To start the agent again, run $dir/start"
-		[ -n "$asked" ] || continue
-		asked=
+		[ $SECONDS -lt $until ] || continue
 		for i in "${!pids[@]}"; do
 			[ -z "${pids[i]}" ] || continue
+			until=0
 			launch "$i"
 			echo "The agent ${names[i]} is starting again."
 		done
@@ -83,7 +84,7 @@ stay() {
 finish() {
 	local name pid until=$((SECONDS + 10))
 	trap '' INT TERM
-	rm -f "$dir/start"
+	[ ${#names[@]} = 0 ] || rm -f "$dir/start" # a refused run leaves the files of the running one alone
 	for name in "${names[@]}"; do rm -f "$dir/$name/pid"; done
 	for pid in "${pids[@]}" "${others[@]}"; do kill -TERM "$pid" 2>/dev/null || true; done
 	for pid in "${pids[@]}"; do

@@ -127,6 +127,11 @@ func TestRun(t *testing.T) {
 	s.expect(lookup, both)
 	s.endAndRestart("kill -9", 1, lookup, `(?s)`+both+`.*Stale Answer`, both)
 	s.endAndRestart(" leave ", 1, lookup, "NXDOMAIN", both)
+	// A second run is refused, and does no harm. A start that comes before dc2 has ended still counts.
+	s.expect("! ./run.sh "+harness.Binary(t)+" "+dir, "already answers")
+	s.expect("cd "+dir+" && pid=$(cat dc2/pid) && ./start && kill -9 $pid && tail --pid=$pid -f /dev/null", "")
+	s.expect("curl -sf http://127.0.0.2:8500/v1/status/leader", "8300")
+	s.expect(lookup+" | paste -s | grep -v Stale", both)
 	s.expect("dig @127.0.0.1 -p 8600 +short web.service.consul SRV | sort", `^(1 1 808[123] demo.node.dc1.consul.\n){3}$`)
 	s.try(" status")
 	s.interrupt(dir)
