@@ -216,6 +216,9 @@ func (s *Links) dialDue() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	want, wait := s.wanted(), time.Hour
+	if slices.ContainsFunc(s.servers, func(sv Server) bool { return sv.Alive && s.isRevoked(sv) }) {
+		wait = pauseAlone // it may have enrolled again, and gossip is quicker than the record that says so
+	}
 	maps.DeleteFunc(s.targets, func(addr string, t *target) bool {
 		_, wanted := want[addr]
 		return !wanted && !t.busy && !s.leads(addr)

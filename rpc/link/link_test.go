@@ -81,6 +81,7 @@ type spec struct {
 	noProxy    string
 	branch     string                  // the datacenter that it takes for a branch
 	wrap       func(net.Conn) net.Conn // for the connections that it dials
+	revoked    func(Server) bool
 }
 
 type server struct {
@@ -128,7 +129,7 @@ func (l *lab) start(s spec) *server {
 			return c, err
 		},
 	}
-	deps.IsBranch = func(dc string) bool { return dc == s.branch }
+	deps.IsBranch, deps.IsRevoked = func(dc string) bool { return dc == s.branch }, s.revoked
 	if s.proxy != "" {
 		deps.Proxy = ProxyOf(&httpproxy.Config{HTTPSProxy: s.proxy, NoProxy: s.noProxy})
 	}
@@ -347,6 +348,27 @@ func TestBreakWhileServerIsMissing(t *testing.T) {
 			if time.Sleep(3 * time.Second); site.up() != 1 {
 				l.t.Errorf("the site has %+v", site.status())
 			}
+		}
+	})
+}
+
+// TestServerEnrolsAgain lets gossip announce a server of the hub while the site's records still list its name as revoked.
+func TestServerEnrolsAgain(t *testing.T) {
+	withLab(t, func(l *lab) {
+		l.start(spec{ip: "10.0.0.1", dc: "hub", id: "a"})
+		l.start(spec{ip: "10.0.0.2", dc: "hub", id: "b"})
+		var enrolled atomic.Bool
+		site := l.start(spec{ip: "10.1.0.1", dc: "site", hubs: []string{hubAddr}, revoked: func(sv Server) bool {
+			return sv.ID == "b" && !enrolled.Load()
+		}})
+		time.Sleep(time.Second)
+		site.SetServers([]Server{{Datacenter: "hub", ID: "a", Alive: true}, {Datacenter: "hub", ID: "b", Address: "10.0.0.2:8300", Alive: true}})
+		if time.Sleep(time.Minute); site.up() != 1 {
+			l.t.Errorf("with a revoked server, the site has %+v", site.status())
+		}
+		enrolled.Store(true)
+		if time.Sleep(2 * time.Second); site.up() != 2 {
+			l.t.Errorf("after the enrolment, the site has %+v", site.status())
 		}
 	})
 }
