@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -84,14 +85,16 @@ func (o Options) parseTokens(name string, src, masked []byte) (*Node, error) {
 	toks, diags := hclsyntax.LexConfig(masked, name, hcl.InitialPos)
 	p.toks = toks
 	bad := map[int]bool{} // lines the lexer complained about: one message is enough
+	last := math.MaxInt   // the last line that is read
+	if i := slices.IndexFunc(toks, func(t hclsyntax.Token) bool { return t.Type == hclsyntax.TokenQuotedNewline }); i >= 0 {
+		// From here on the lexer takes strings for syntax and syntax for strings, so further errors would be false.
+		last = toks[i].Range.Start.Line
+		p.toks, p.ended = append(toks[:i:i], hclsyntax.Token{Type: hclsyntax.TokenEOF, Range: toks[i].Range}), true
+	}
 	for _, d := range diags {
-		if d.Subject != nil && !bad[d.Subject.Start.Line] {
+		if d.Subject != nil && !bad[d.Subject.Start.Line] && d.Subject.Start.Line <= last {
 			bad[d.Subject.Start.Line] = true
-			detail := d.Detail
-			if at := min(d.Subject.Start.Byte, len(src)); d.Summary == "Invalid character" {
-				detail = cmp.Or(foreignCharacter(src[at:]), detail)
-			}
-			p.errs.add(*d.Subject, "%s: %s", strings.ToLower(d.Summary), detail)
+			p.errs.add(*d.Subject, "%s", lexerError(d, src))
 		}
 	}
 	root := newObject(hcl.Range{Filename: name, Start: hcl.InitialPos, End: hcl.InitialPos}, p.errs)
@@ -120,6 +123,18 @@ func (o Options) parseTokens(name string, src, masked []byte) (*Node, error) {
 		return nil, err
 	}
 	return root.node, nil
+}
+
+// lexerError returns the message for a diagnostic that has a subject.
+func lexerError(d *hcl.Diagnostic, src []byte) string {
+	detail := d.Detail
+	switch d.Summary {
+	case "Invalid multi-line string":
+		return `the line ends inside a string: add the missing quote, or write \n for a line break`
+	case "Invalid character":
+		detail = cmp.Or(foreignCharacter(src[min(d.Subject.Start.Byte, len(src)):]), detail)
+	}
+	return strings.ToLower(d.Summary) + ": " + detail
 }
 
 // raw returns the token at pos, which may be a newline or comment.
@@ -355,7 +370,7 @@ func (p *parser) value() (*Node, bool) {
 			p.next()
 			return &Node{Kind: Null, Range: t.Range}, true
 		default:
-			p.errs.add(t.Range, "%s is not a value: text needs double quotes", p.describe(word))
+			p.errs.add(t.Range, "%s is not a value: text needs double quotes, and a boolean is true or false", p.describe(word))
 			return nil, false
 		}
 	}

@@ -75,7 +75,12 @@ func TestParseErrors(t *testing.T) {
 		{"missing value", "a =\n}", []string{"f:2:1: unexpected \"}\" where a value", "f:2:1: unexpected \"}\": no block"}},
 		{"unclosed block", "a {\n b = 1\n", []string{`f:1:3: this "{" is never closed`}},
 		{"unclosed list", "a = [1,\n 2", []string{`f:1:5: this "[" is never closed`}},
-		{"unclosed string", "a = \"x\nb = 1", []string{"f:1:7: invalid multi-line string"}},
+		{"unclosed string", "a = \"x\nb = 1", []string{"f:1:7: the line ends inside a string"}},
+		{
+			"unclosed string before others", "z = no\ns {\n a = [\"x]\n b = \"it's\"\n}\nc = \"y\"\n",
+			[]string{"f:1:5: no is not a value: text needs double quotes, and a boolean is true or false", "f:3:10: the line ends inside a string"},
+		},
+		{"unopened string", "a = x\"\nb = \"y\"\n", []string{"f:1:7: the line ends inside a string"}},
 		{"unclosed string at the end", "a = \"x", []string{"f:1:5: this string is not closed"}},
 		{"unclosed heredoc", "a = <<EOF\nx\n", []string{"f:1:5: this text is not closed"}},
 		{"apostrophes", "a = 'x'\nb = 1", []string{"f:1:5: invalid character"}},
