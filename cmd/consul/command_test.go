@@ -50,6 +50,7 @@ func TestExitCodesAndStreams(t *testing.T) {
 		{[]string{"init", "dc1"}, 1, "", `^Too many arguments .*\n.*-datacenter=dc1\.`},
 		{[]string{"members", "-status=("}, 1, "", "^Failed to compile status regexp: error parsing regexp"},
 		{[]string{"members", "-nonsense"}, 1, "", "^flag provided but not defined: -nonsense\nUsage: consul "},
+		{[]string{"members", "-http-addr=localhost:1"}, 1, "", `No agent answers at localhost:1 \(`},
 		{[]string{"members"}, 1, "", `^Error retrieving members: No agent answers at 127.0.0.1:1 \(connection refused\)`},
 		{[]string{"members", "--http-addr=http://127.0.0.1:2"}, 1, "", `127.0.0.1:2`},
 		{[]string{"members", "-http-addr", "127.0.0.1:2"}, 1, "", `127.0.0.1:2`},

@@ -228,7 +228,9 @@ func (s Servers) Conditions(enrolled bool, remote string) (l condition.List) {
 	}
 	const text = "unhealthy: %s; the other servers have a leader, so writes work, "
 	switch spare := s.Voters - len(s.Dead) - (s.Voters/2 + 1); {
-	case len(s.Dead) > 0 && spare <= 0:
+	case len(s.Dead) > 0 && spare < 0: // as while an only server leaves
+		l.Add(down.About(s.Dead...), "unhealthy: %s; the datacenter still has a leader, but no healthy majority", phrase(s.Dead))
+	case len(s.Dead) > 0 && spare == 0:
 		l.Add(down.About(s.Dead...), text+"but the datacenter survives no further failure: the next one stops all writes", phrase(s.Dead))
 	case len(s.Dead) > 0:
 		l.Add(down.About(s.Dead...), text+"and the datacenter survives the failure of %d more", phrase(s.Dead), spare)

@@ -15,3 +15,10 @@ func TestEachDeadServerGetsItsCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyServerIsUnhealthy(t *testing.T) {
+	const want = "unhealthy: a; the datacenter still has a leader, but no healthy majority"
+	if got := (Servers{Voters: 1, Dead: []string{"a"}}).Conditions(false, "")[0].Text; got != want {
+		t.Errorf("the text is %q, want %q", got, want)
+	}
+}

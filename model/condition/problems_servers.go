@@ -70,7 +70,7 @@ var (
 			"bootstrap-waits", "survivor-awaited", "server-disk-fails", "disk-full", "clock-differs",
 			"certificate-not-yet-valid", "address-lost", "recovery-waits", "recovery-refused",
 		}),
-		Remedy: do("start as many servers as bootstrap_expect says, and list them in retry_join on each; " +
+		Remedy: do("set bootstrap_expect to the number of servers and list them in retry_join, on each of them, and start them all; " +
 			`see "Forming" in docs/guides/cluster-by-hand.md, or docs/guides/recovery.md if it has run before`),
 	}
 	BootstrapWaits = Problem{

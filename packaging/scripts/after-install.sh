@@ -101,5 +101,5 @@ if [ -d /run/systemd/system ]; then
 fi
 if [ -z "$upgrade" ]; then
 	echo "consul is installed. Start a secure cluster with \"consul init\", or join one with \"consul enroll\"."
-	echo "For a server that only this machine reaches, look at /etc/consul.d/agent.hcl, then: systemctl enable --now consul"
+	echo "Or edit /etc/consul.d/agent.hcl, and run: systemctl enable --now consul. Unchanged, it starts a server that only this machine reaches."
 fi

@@ -35,6 +35,9 @@ func plainError(text string, err error) string {
 	} else if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		reason = errno
 	}
+	if u, err := url.Parse(request.URL); err == nil && u.Hostname() == "localhost" && dial.Net == "tcp" {
+		at = u.Host // the error names only one of the addresses that were tried
+	}
 	return strings.Replace(text, request.Error(), fmt.Sprintf(
 		`No agent answers at %s (%s). Start one, or set -http-addr if it listens elsewhere, as with client_addr. "consul doctor" finds out why.`,
 		at, reason), 1)
