@@ -18,11 +18,14 @@ const chainShare = 0.9
 
 // sessionOver opens this server's subscription session for a remote datacenter, on the first route that works. A relay refuses if
 // it reaches the datacenter through more relays than the route allows. That route is then retried with a higher limit, after the
-// shorter routes.
+// shorter routes. Each refusal of a far relay takes seconds, so a server of the datacenter that becomes reachable meanwhile is next.
 func (r *Router) sessionOver(ctx context.Context, dc string, routes []route) (view.Session, error) {
 	ctx = rpc.ToDatacenter(ctx, dc)
 	err := errNoServer(dc)
+	seen := map[string]bool{}
+	r.newDirectRoutes(dc, seen) // the caller has chosen among these
 	for len(routes) > 0 {
+		routes = append(r.newDirectRoutes(dc, seen), routes...)
 		if ctx.Err() != nil {
 			return nil, fault.With(fault.Unavailable, context.Cause(ctx))
 		}
@@ -51,4 +54,19 @@ func (r *Router) sessionOver(ctx context.Context, dc string, routes []route) (vi
 		routes = slices.Insert(routes, at, w)
 	}
 	return nil, err
+}
+
+// newDirectRoutes returns the routes to those responsive servers of dc whose ID is not in seen, and adds their IDs to it.
+func (r *Router) newDirectRoutes(dc string, seen map[string]bool) (routes []route) {
+	set := r.serversOf(dc)
+	if set == nil {
+		return nil
+	}
+	alive, _ := set.split()
+	for _, sv := range alive {
+		if !seen[sv.ID] {
+			seen[sv.ID], routes = true, append(routes, route{server: sv, set: set})
+		}
+	}
+	return routes
 }
