@@ -217,15 +217,21 @@ func (w *world) credentialsWork(m *machine, dc model.Datacenter, want bool) erro
 	cert, err := id.Certificate()
 	w.onDisk(err)
 	for _, addr := range w.serverPorts(dc) {
-		c, err := m.host.Dial(w.t.Context(), addr)
-		if err != nil {
-			return err
-		}
-		wait := time.Second + 2*w.layout.farRoundTrip() // for the handshake and a refusal from another datacenter
+		// A refusal from another datacenter takes two round trips. If lost packets delay it, it looks like an acceptance, but a server
+		// that really accepts the certificate does so each time.
+		wait, tries := time.Second+2*w.layout.farRoundTrip(), 3
 		if want {
-			wait = 100 * lanDelay
+			wait, tries = 100*lanDelay, 1
 		}
-		if takesCertificate(c, cert, wait) != want {
+		taken := true
+		for ; taken && tries > 0; tries-- {
+			c, err := m.host.Dial(w.t.Context(), addr)
+			if err != nil {
+				return err
+			}
+			taken = takesCertificate(c, cert, wait)
+		}
+		if taken != want {
 			return fmt.Errorf("the server at %s takes the certificate of %s: %t; revoked: %[3]t", addr, m, !want)
 		}
 	}
