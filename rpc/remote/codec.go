@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -99,7 +100,10 @@ func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return cpu.Run(r.call, data.Len()*cpu.Decoding, func() { r.err = c.decode(data, r.body) })
 }
 
+// decode replaces the value that v points to. A repeated call may find the reply of an earlier attempt there, whose connection broke
+// before the call ended. The decoder would keep the fields that the new reply omits.
 func (c grpcCodec) decode(data mem.BufferSlice, v any) error {
+	reflect.ValueOf(v).Elem().SetZero()
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buf.Free()
 	return c.Decode(buf.ReadOnlyData(), v)

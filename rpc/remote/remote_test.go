@@ -46,6 +46,26 @@ func TestEcho(t *testing.T) {
 	})
 }
 
+// TestRepeatedCallReplacesTheReply passes the same reply to two calls, as a retry does.
+func TestRepeatedCallReplacesTheReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		defer p.close(t)
+		var out thing
+		for _, in := range []*thing{
+			{Map: map[string]string{"old": "1"}, Pointer: &thing{Map: map[string]string{"old": "1"}}},
+			{Map: map[string]string{"new": "2"}, Pointer: &thing{Map: map[string]string{}}},
+		} {
+			if err := p.conn.Call(t.Context(), echo.Name, in, &out); err != nil {
+				t.Fatal(err)
+			}
+			if diff := cmp.Diff(in, &out); diff != "" {
+				t.Errorf("the echo differs (-sent +received):\n%s", diff)
+			}
+		}
+	})
+}
+
 // TestErrors checks that errors keep their kind and text.
 func TestErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
