@@ -129,7 +129,7 @@ func (w *world) startOutsideAskers(ctx context.Context, wg *sync.WaitGroup) {
 		var knows *setup // what the machine had when its agent last used privateZone
 		w.every(ctx, wg, outsidePause, func(r *rand.Rand) {
 			w.mu.Lock()
-			agent, usable, now := m.agent, !m.frozen, setup{m.disks, m.token}
+			agent, usable, freezes, now := m.agent, !m.frozen, m.freezes, setup{m.disks, m.token}
 			w.mu.Unlock()
 			if agent == nil || !usable {
 				return
@@ -138,7 +138,10 @@ func (w *world) startOutsideAskers(ctx context.Context, wg *sync.WaitGroup) {
 			name := outsideName(r.IntN(20), map[bool]string{true: privateZone, false: "public.example."}[private])
 			got := resolve(agent, name)
 			w.count(&w.counts.Outside, fmt.Sprintf("private: %t, answer: %s", private, got))
-			if w.running(m) != agent || ctx.Err() != nil {
+			w.mu.Lock()
+			undisturbed := m.freezes == freezes // a frozen machine loses the upstream's reply
+			w.mu.Unlock()
+			if w.running(m) != agent || ctx.Err() != nil || (!undisturbed && got == "SERVFAIL") {
 				return
 			}
 			if private && (got == firstPrivateIP || got == secondPrivateIP) {
