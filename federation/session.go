@@ -41,6 +41,7 @@ func (r *Router) token() string {
 }
 
 func (r *Router) openSession(ctx context.Context, w route) (view.Session, error) {
+	token := r.token() // the route was chosen for this one
 	s, l, err := connect(ctx, r, w, func(ctx context.Context) (view.Session, error) { return r.sessionAt(ctx, w.server, w.limit) })
 	if err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func (r *Router) openSession(ctx context.Context, w route) (view.Session, error)
 	if w.set.remote {
 		w.set.answered(w.server.ID) // so that a recovered hub can be used as a relay immediately
 	}
-	return trackedSession{s, l, w.set.subscribed(w.server.ID), r.token()}, nil
+	return trackedSession{s, l, w.set.subscribed(w.server.ID), token}, nil
 }
 
 // sessionAt opens a session at one server. It tries even if gossip shows an unsupported release, because the server may have been
@@ -91,7 +92,7 @@ type trackedSession struct {
 	view.Session
 	link  *link
 	ended func()
-	token string // the DNS token when the session was opened
+	token string // the DNS token before the session was dialed
 }
 
 func (s trackedSession) Recv() (view.Event, error) {
@@ -105,7 +106,7 @@ func (s trackedSession) Recv() (view.Event, error) {
 	if l := s.link; l.route.relay && e.End == view.EndDenied && e.Refused == view.RefusedOther && l.r.isBehindHub(l.dc) {
 		// The relay has refused the token. Allow a connection forwarded by a hub instead, so that the target datacenter itself
 		// filters the names for this token.
-		l.r.relayHistory.markDenied(l.dc, l.r.token())
+		l.r.relayHistory.markDenied(l.dc, s.token)
 		e.End, e.Refused = view.EndUnavailable, view.RefusedNarrow
 	}
 	if l := s.link; l.route.relay && !l.heard && err == nil {
