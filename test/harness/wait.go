@@ -33,11 +33,15 @@ func repeat(ctx context.Context, t testing.TB, limit time.Duration, what string,
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+	var last error // an attempt that the limit has cut short says less than the one before
 	for err := try(ctx); err != nil; err = try(ctx) {
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("waited %v in vain for %s: %v", limit, what, err)
+			t.Fatalf("waited %v in vain for %s: %v", limit, what, last)
 		}
 	}
 }
