@@ -177,7 +177,7 @@ func TestMTUIsRepaired(t *testing.T) {
 	n.start(true, n.join()...)
 	n.reports(1, 1400)
 	n.limit(0, 0)
-	n.await(1, `The primary datacenter is dc1.\nNo datacenter`, "federation", "status")
+	n.await(1, `The primary datacenter is dc1\.\s*$`, "federation", "status")
 	n.works()
 }
 

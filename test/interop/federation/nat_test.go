@@ -82,8 +82,8 @@ func TestBranchesBehindNAT(t *testing.T) {
 	for _, sv := range hub {
 		survives("hub server "+sv.name+" is killed", func() { sv.Kill(t) })
 		sv.start()
-		serverA.until("federation status", `The primary datacenter is hub.\nNo datacenter`)
-		serverB.until("federation status", `The primary datacenter is hub.\nNo datacenter`)
+		serverA.until("federation status", `The primary datacenter is hub\.\s*$`)
+		serverB.until("federation status", `The primary datacenter is hub\.\s*$`)
 	}
 	survives("branch-a gets another address", func() { a.setPublic(3) })
 	survives("branch-b gets another address", func() { b.setPublic(3) })
