@@ -42,9 +42,6 @@ unknown if the machine's datacenter does not answer, or if your token lacks node
 		slices.SortFunc(all, func(a, b trust.Machine) int {
 			return cmp.Or(cmp.Compare(a.Site.Datacenter, b.Site.Datacenter), cmp.Compare(a.Name, b.Name))
 		})
-		if len(all) > 0 && all[0].Site.Datacenter != all[len(all)-1].Site.Datacenter {
-			defer c.Fail("The list contains the client agents of only one datacenter. For those of another, use -datacenter=NAME.")
-		}
 		if *asJSON {
 			readServices(c, client, all)
 			return c.JSON(all, "    ")
@@ -65,6 +62,9 @@ unknown if the machine's datacenter does not answer, or if your token lacks node
 			})
 		}
 		c.Table(rows)
+		if len(all) > 0 && all[0].Site.Datacenter != all[len(all)-1].Site.Datacenter {
+			c.Fail("The list contains the client agents of only one datacenter. For those of another, use -datacenter=NAME.")
+		}
 		return nil
 	})
 }
