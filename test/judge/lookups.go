@@ -17,12 +17,16 @@ import (
 
 // This file has rare users of a service, and an operator who asks who they are. A complete report must list each of them.
 
-const retired = "retired"
+const (
+	retired      = "retired"
+	retiredQuery = "geo-" + retired
+)
 
 // lookup is the last use of a datacenter's service retired at a machine.
 type lookup struct {
 	at     time.Time
-	resets int // of the machine's disk
+	resets int  // of the machine's disk
+	query  bool // it has used the prepared query
 }
 
 func (w *world) startLookups(ctx context.Context, wg *sync.WaitGroup) {
@@ -42,8 +46,9 @@ func (c *changer) useRetired(random *rand.Rand, asked map[*machine]lookup) {
 	service := object{"Service": retired, "Address": address(c.dc, patchedBlock, 3)}
 	c.try(c.ctx, pick(random, c.all(c.dc)), http.MethodPut, "/v1/catalog/register", object{"Node": retired, "Address": "10.9.0.3", "Service": service})
 	for range 3 {
-		m, label := pick(random, c.active()), pick(random, []string{retired + ".service", "geo-" + retired + ".query"})
-		a, l := model.Answer{Name: c.namer(m.DC).in(c.dc, "", label, model.Target{})}, lookup{time.Now(), c.resetsOf(m)}
+		m, label := pick(random, c.active()), pick(random, []string{retired + ".service", retiredQuery + ".query"})
+		a := model.Answer{Name: c.namer(m.DC).in(c.dc, "", label, model.Target{})}
+		l := lookup{time.Now(), c.resetsOf(m), strings.HasPrefix(label, retiredQuery)}
 		if agent := c.running(m); agent != nil && dig(agent, &a) == nil && (a.Failed || len(a.Addrs) > 0) {
 			asked[m] = l
 		}
@@ -69,7 +74,7 @@ func (c *changer) demandUsers(random *rand.Rand, asked map[*machine]lookup) {
 		if used && listed {
 			c.countJudged(Lookups)
 		}
-		if used && !listed && !c.isOutsideReport(m, l, began) {
+		if used && !listed && !c.isOutsideReport(m, l, began) && (!l.query || !c.lacksQuery(random)) {
 			c.world.fail(Failure{Lookups, fmt.Sprintf("at %s a complete report omits that %s has asked for %s of %s %v ago: %s\n%s",
 				model.Clock(c.now()), m, retired, c.dc, time.Since(l.at), reply, c.timeline(nil, c.now()-since, c.now()))})
 		}
@@ -91,4 +96,11 @@ func (w *world) resetsOf(m *machine) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return m.resets
+}
+
+// lacksQuery reports whether the datacenter has lost the prepared query with its data. A report has only the names that lead to the
+// service today (docs/guides/retire.md).
+func (c *changer) lacksQuery(random *rand.Rand) bool {
+	_, err := c.operate(c.ctx, pick(random, c.servers(c.dc)), http.MethodGet, "/v1/query/"+retiredQuery+"/explain", nil)
+	return err != nil && strings.Contains(err.Error(), ": 404 ")
 }
