@@ -24,6 +24,8 @@ type Plan struct {
 	Commit, Patch, Hash string `json:",omitempty"`
 	// Breaks has the promises that an open plan is known to break. Run itself does not read it.
 	Breaks []Promise `json:",omitempty"`
+	// Rare marks an open plan that fails under too few schedules to be replayed on another commit than Commit.
+	Rare bool `json:",omitempty"`
 	// Judges has the promises for which the plan is kept. The run fails if it has never put one of them to the test.
 	Judges []Promise `json:",omitempty"`
 

@@ -22,6 +22,10 @@ type openPlan struct {
 
 // followOpen runs an open plan until it fails. It must break only promises that it records.
 func (c *campaign) followOpen(ctx context.Context, open openPlan) error {
+	if open.Rare {
+		c.say("%s is not replayed, and stays open: it breaks %q on commit %s", open.file, open.Breaks, open.Commit)
+		return nil
+	}
 	plan, first := open.Plan, cmp.Or(c.schedule, open.Schedule, open.Seed, 1)
 	for i := range uint64(openSchedules) {
 		if plan.Schedule = first + i; c.threads {

@@ -54,3 +54,13 @@ func TestOpenPlan(t *testing.T) {
 		})
 	}
 }
+
+func TestRarePlanIsNamedAndNotCounted(t *testing.T) {
+	var out strings.Builder
+	rare := openPlan{"open/a.json", judge.Plan{Rare: true, Commit: "0123abc", Breaks: []judge.Promise{judge.G5}}}
+	c := campaign{output: &out}
+	want := `open/a.json is not replayed, and stays open: it breaks ["G5"] on commit 0123abc`
+	if err := c.followOpen(t.Context(), rare); err != nil || c.runs != 0 || !strings.Contains(out.String(), want) {
+		t.Errorf("%d runs ended with %v and the output %q, want none and %q", c.runs, err, out.String(), want)
+	}
+}

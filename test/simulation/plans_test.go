@@ -26,6 +26,8 @@ func TestPlansAreValid(t *testing.T) {
 			t.Errorf("%s has no About: name the broken promise, and its cause as far as known", file)
 		} else if open != (len(p.Breaks) > 0) {
 			t.Errorf("%s has the Breaks %q: each open plan needs them, and no other plan may have them", file, p.Breaks)
+		} else if p.Rare && (!open || p.Commit == "" || p.Schedule == 0) {
+			t.Errorf("%s is Rare, so it must be an open plan with the Commit and the Schedule under which it fails", file)
 		}
 		return nil
 	})
