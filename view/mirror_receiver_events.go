@@ -18,6 +18,9 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 	if r.upstream.held != nil {
 		return nil, r.handleHeld(e)
 	}
+	if r.refusesTooEarly(e) {
+		return nil, errSecretUnknown
+	}
 	asOf := arrived.Add(-max(0, e.LeaderAge))
 	if r.restore.isNews(e, asOf) {
 		r.noteHistory(e.Position, asOf)

@@ -26,6 +26,15 @@ func (r *receiver) refused(s Subject, why string) error {
 	return r.deps.Refused(r.cfg.Datacenter, err)
 }
 
+var errSecretUnknown = fault.Newf(fault.Unavailable,
+	"the server does not know the new secret of this agent's DNS token yet; this agent tries another server")
+
+// refusesTooEarly reports whether e refuses a secret that is so new that the server may have missed it. A server that was just cut off
+// or removed from its cluster takes StaleAfter to notice that it lags. The mirror keeps its names meanwhile.
+func (r *receiver) refusesTooEarly(e Event) bool {
+	return e.End == EndDenied && e.Refused == RefusedToken && time.Since(r.upstream.renewed) < 2*r.cfg.StaleAfter
+}
+
 // noteUnserved records that a relay cannot serve the mirror because of a token.
 func (r *receiver) noteUnserved(session *serverSession, why string) {
 	err := ErrNarrowToken

@@ -84,6 +84,7 @@ func (m *Mirror) SetToken(t Token) bool {
 		return false
 	}
 	m.upstream.secret, m.downstream.unshared, m.index.refused = t.Secret, time.Time{}, false
+	m.upstream.renewed = time.Now()
 	m.upstream.resubscribe(m.index.entry)
 	for _, e := range m.entries.bySubject {
 		m.upstream.resubscribe(e)

@@ -247,3 +247,22 @@ func (s lendingSession) Recv() (view.Event, error) {
 	e, err := s.Session.Recv()
 	return e.ForOtherToken(), err
 }
+
+// TestRefusalOfNewSecretKeepsNames has a server that never learns of a renewed secret.
+func TestRefusalOfNewSecretKeepsNames(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := &server{feed: filteredFeed(&rights{names: map[string]string{"s": "all"}})}
+		m := newMirror(t, newNetwork(s), func(cfg *view.MirrorConfig, _ *view.MirrorDeps) { cfg.Secret = "s" })
+		want := func(after time.Duration, want string) {
+			t.Helper()
+			time.Sleep(after)
+			if got := fmt.Sprint(lookUp(t, m, "web")); got != want {
+				t.Errorf("after a further %v: %s, want %s", after, got, want)
+			}
+		}
+		want(time.Second, "[there there there]")
+		m.SetToken(view.Token{Secret: "new", Renewed: true})
+		want(3*time.Second, "[there there there]")
+		want(7*time.Second, "[no token no token no token]")
+	})
+}

@@ -42,8 +42,9 @@ type upstream struct {
 	delayed []*entry                      // entries waiting for a one-off slot; see maxSingle
 	send    chan struct{}                 // signals that there is an Ask to send; capacity 1
 	seq     uint64
-	secret  string   // the ACL token of all Asks
-	floor   Position // highest position seen from any server; see entry.floor
+	secret  string    // the ACL token of all Asks
+	renewed time.Time // when the token last got a new secret
+	floor   Position  // highest position seen from any server; see entry.floor
 	// awaited is set to floor when a server fails to reach that position even though it has a leader. It is cleared once any server
 	// reaches the position.
 	awaited Position
