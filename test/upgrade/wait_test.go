@@ -2,6 +2,7 @@ package upgrade_test
 
 import (
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +25,12 @@ func TestRollingUpgradeWait(t *testing.T) {
 	follower.AwaitLeader(t)
 	awaitText(t, leader.Agent, "/v1/status/leader?dc=dc2", far.Addr)
 	awaitText(t, leader.Agent, "/v1/catalog/nodes", `"client"`)
+	// The catalog lists the client before it has its session, and a new leader needs some time to learn of all datacenters.
+	harness.Await(t, "the leader to reach all agents", func() bool {
+		cmd := exec.CommandContext(t.Context(), newer, "lookups", "consul", "-http-addr="+leader.Addr+":8500")
+		out, _ := cmd.Output() // the exit code is 4 before and after
+		return len(out) > 0 && !regexp.MustCompile(`connected to no server|may not know all`).Match(out)
+	})
 
 	run := func(at *harness.Agent, line string, exit int, texts ...string) {
 		t.Helper()
