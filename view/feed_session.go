@@ -223,7 +223,7 @@ func (s *feedSession) nextEvent(now time.Time, beat bool) (Event, bool) {
 // far path delays beyond the deadline of G1. A heartbeat right behind the event shares its packet.
 func (s *feedSession) owesHeartbeat() bool {
 	full := s.subscriptions[fullSubject()]
-	return s.aheadOfBeat && full != nil && full.server && full.full != nil && full.full.sent == FullCurrent
+	return s.aheadOfBeat && full != nil && full.server
 }
 
 // resumeProbe queues the probe again when it no longer waits for a transfer.

@@ -119,6 +119,24 @@ func TestSubscribedNameBeforeLostPackets(t *testing.T) {
 	})
 }
 
+// TestFirstLookupWhileCopyLoads loses the packets after a change, at a server whose full copy is not complete.
+func TestFirstLookupWhileCopyLoads(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		origin := newServer()
+		origin.apply(5, set("a", "w", "web", ""), set("a", "d", "db", ""))
+		far := newNetwork(origin)
+		far.edit = func(e *view.Event) bool { return e.Full == nil } // so the server never asks for the next chunk
+		server := newMirror(t, far, remote, keeping(view.NewFullBudget(100<<10, true, nil)))
+		client := behind(t, server)
+		want(t, "at the server", say(server, t, "db")+", "+say(client, t, "web"), "db: a/d, web: a/w")
+		time.Sleep(5*time.Second + 50*time.Millisecond)
+		origin.apply(6, set("b", "w", "web", ""))
+		time.Sleep(2 * time.Millisecond)
+		far.count(func() { far.edit = func(*view.Event) bool { return false } })
+		want(t, "at the client agent", say(client, t, "web")+", "+say(client, t, "db"), "web: a/w b/w, db: a/d")
+	})
+}
+
 // TestDrainAfterFirstLookup drains a service and cuts the link before the server's subscription has answered (R7).
 func TestDrainAfterFirstLookup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
