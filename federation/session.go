@@ -140,7 +140,22 @@ func (s trackedSession) Peer() view.Peer {
 	p := s.Session.Peer()
 	p.Description, p.Relayed, p.Via, p.Handshake, p.Others = text, w.relay, via, s.link.took, s.others
 	p.Limit, p.Trip = w.limit, s.link.r.pool.trip(w.server)
+	if w.relay {
+		p.Shortcuts = s.shortcuts
+	}
 	return p
+}
+
+// shortcuts returns the responsive servers of the datacenter that are nearer than the session's relay. A near relay has none.
+func (s trackedSession) shortcuts() (nearer []view.Opener) {
+	r, dc := s.link.r, s.link.dc
+	excess := r.pool.trip(s.link.route.server).Excess()
+	for _, w := range r.newDirectRoutes(dc, map[string]bool{}) {
+		if r.pool.trip(w.server).Excess() < excess {
+			nearer = append(nearer, func(ctx context.Context) (view.Session, error) { return r.sessionOver(ctx, dc, []route{w}) })
+		}
+	}
+	return nearer
 }
 
 // others returns the other servers that can serve the same session, in order of preference.

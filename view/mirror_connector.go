@@ -29,6 +29,8 @@ type connector struct {
 	heard  bool         // whether the last session received any event; used only by run
 	better Opener       // the server for the next session, if a search has found one; used only by run
 	silent atomic.Int32 // short sessions that timed out since the last healthy one; written only by run
+
+	shortcuts int // shortcuts taken since the last long session without a relay; used only by run and its search
 }
 
 // sessionHandler is the part of a Mirror that a connector calls. Each method locks the mirror's mu.
@@ -196,6 +198,9 @@ func (c *connector) runSession(ctx context.Context) error {
 	cerr := s.Close()
 	wg.Wait()
 	c.handler.detach()
+	if !s.Peer().Relayed && c.clock.Since(opened) > longSession {
+		c.shortcuts = 0
+	}
 	return errors.Join(context.Cause(ctx), cerr)
 }
 

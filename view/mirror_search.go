@@ -21,18 +21,37 @@ const (
 	searchTimeout = 2 * time.Second
 	// maxSearch is how many servers one search tries.
 	maxSearch = 8
+	// shortcutPause is the time between two looks for a shortcut. It doubles with each shortcut that has not lasted, up to
+	// maxShortcutDoublings times, because the direct path may lose too many packets.
+	shortcutPause        = 2 * time.Second
+	maxShortcutDoublings = 8
 )
 
-var errBetter = fault.Newf(fault.Unavailable, "the server's names are stale or incomplete, and another server has better ones")
+var errBetter = fault.Newf(fault.Unavailable, "another server has more recent or more complete names")
 
 // search looks for a better server while the session is stale, and returns the first server that proves to be current. The session
 // stays open during the search, so agents do not switch servers while there is no leader anywhere. Agents in larger datacenters
 // search less often.
+//
+// A far relay is also left while it is current, if there is a shortcut. Its detour uses up most of StaleAfter, so that each lost packet
+// would make the names stale.
 func (c *connector) search(ctx context.Context, session *serverSession, peer Peer) Opener {
 	tried := 0 // offset of the next server to try; carried across searches only while the relay refuses the token
+	pause := shortcutPause << c.shortcuts
+	var look <-chan time.Time
+	if peer.Shortcuts != nil {
+		look = time.After(pause)
+	}
 	for {
 		select {
 		case <-session.doubt:
+		case <-look:
+			if nearer := c.firstCurrent(ctx, peer.Shortcuts(), searchTimeout+peer.Trip.Slack()); nearer != nil {
+				c.shortcuts = min(c.shortcuts+1, maxShortcutDoublings)
+				return nearer
+			}
+			look = time.After(pause)
+			continue
 		case <-ctx.Done():
 			return nil
 		}

@@ -258,6 +258,8 @@ type Peer struct {
 	Trip *roundtrip.Estimate
 	// Others returns the other servers that can serve the datacenter, the most promising first. Optional.
 	Others func() []Opener
+	// Shortcuts returns the servers of the datacenter that are nearer than this relay, and seem to be reachable. Optional.
+	Shortcuts func() []Opener
 }
 
 // Opener opens a session at one particular server.

@@ -57,3 +57,39 @@ func TestRelaysFormNoLoop(t *testing.T) {
 		s.Eventually(15*time.Second, "from the other end", allReach(s))
 	})
 }
+
+// TestShortcut checks that a server leaves a far relay when the direct path returns (R3), and that it stays still otherwise.
+func TestShortcut(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		roundTrip time.Duration // to dc2
+		via       string        // the relay between dc1 and dc3 at the end
+	}{
+		"far relay":  {lab.Far().RoundTrip, ""},
+		"near relay": {20 * time.Millisecond, "dc2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withPath(t, "1s1 2s1 3s1", nil, lab.Path{RoundTrip: c.roundTrip}, func(s *lab.Sites) {
+				views := s.Nodes["1s1"].Views
+				settlesOn := func(relay, when string) {
+					s.Eventually(30*time.Second, when, func() error {
+						if st := views.Status("dc3"); !st.Connected || st.Stale || st.Via.Datacenter != relay {
+							return fmt.Errorf("the status of dc3 is %+v, want current names through %q", st, relay)
+						}
+						return nil
+					})
+					before, _ := views.Stats("dc3")
+					time.Sleep(2 * time.Minute)
+					if now, _ := views.Stats("dc3"); now.Sessions != before.Sessions {
+						s.T.Errorf("%s, the server opened %d more sessions", when, now.Sessions-before.Sessions)
+					}
+				}
+				s.Sever("1", "3")
+				settlesOn("dc2", "without the direct path")
+				s.Mend("1", "3")
+				settlesOn(c.via, "with the direct path")
+			})
+		})
+	}
+}
