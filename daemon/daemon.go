@@ -35,6 +35,7 @@ import (
 	"consul.internal/internal/fdstore"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
+	"consul.internal/internal/warning"
 	"consul.internal/model/condition"
 	"consul.internal/rpc"
 	"consul.internal/rpc/wire"
@@ -50,8 +51,8 @@ import (
 type Options struct {
 	Logger *zap.Logger
 	// Reload handles reload requests over HTTP: it reads the configuration and calls
-	// Daemon.Reload.
-	Reload func(context.Context) error
+	// Daemon.Reload. It returns the new warnings about the configuration.
+	Reload func(context.Context) (warning.List, error)
 	// Configuration returns the result of CompareFiles, with the error of the latest reload; optional.
 	Configuration func() condition.Configuration
 	// Metrics is the registry for all metrics; nil creates one from the settings.

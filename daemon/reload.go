@@ -20,10 +20,13 @@ func (p process) Reload(ctx context.Context) (httpapi.ReloadResult, error) {
 			fault.Newf(fault.Invalid, "this agent was started without a configuration that could be reloaded: restart it instead")
 	}
 	before := p.d.latest.Load()
-	if err := p.d.opts.Reload(ctx); err != nil {
+	warnings, err := p.d.opts.Reload(ctx)
+	if err != nil {
 		return httpapi.ReloadResult{}, err
 	}
-	return p.d.changes(before, p.d.latest.Load()), nil
+	result := p.d.changes(before, p.d.latest.Load())
+	result.Warnings = warnings
+	return result, nil
 }
 
 // Reload applies the settings that can change without a restart, and logs those that

@@ -8,6 +8,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/tlsx"
 	"consul.internal/internal/version"
+	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
 	"consul.internal/model/condition"
 )
@@ -26,6 +27,8 @@ type Process interface {
 type ReloadResult struct {
 	Changed     []string // configuration keys whose new values have taken effect
 	NeedRestart []string // keys whose new values take effect at the next start
+
+	Warnings warning.List `json:"-"` // the new warnings about the configuration; they travel as headers
 }
 
 // Self is the response body of /v1/agent/self.
@@ -51,7 +54,7 @@ func (s agentAPI) version(http.ResponseWriter, *http.Request) (any, error) {
 
 // reload reloads the configuration. The response is empty, as in Consul, unless the client asks
 // for JSON.
-func (s agentAPI) reload(_ http.ResponseWriter, r *http.Request) (any, error) {
+func (s agentAPI) reload(w http.ResponseWriter, r *http.Request) (any, error) {
 	if k := trackedConnOf(r); k != nil {
 		defer tlsx.Spare(k.conn)()
 	}
@@ -59,6 +62,7 @@ func (s agentAPI) reload(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
+	result.Warnings.AddTo(w.Header())
 	if !strings.Contains(r.Header.Get("Accept"), "application/json") {
 		return nil, nil
 	}

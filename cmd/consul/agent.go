@@ -146,7 +146,7 @@ func agent(a *command.App, args []string) (code int, err error) {
 	procs.Open(context.Background())
 	defer procs.Close()
 	r := &agentRun{
-		out: a.Out, files: &reloader{args: args, log: log}, log: log, warnings: warnings,
+		out: a.Out, files: &reloader{args: args, log: log, warnings: warnings}, log: log, warnings: warnings,
 		signals: make(chan os.Signal, signalQueue), asked: make(chan chan<- error), cpu: cpu.New(procs.Turns),
 	}
 	defer listenForReloads(r.asked, log.Logger)()
@@ -250,7 +250,11 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 			r.wrotePID = true
 			return nil
 		},
-		reload: files.reload, leave: d.Leave, announceRestart: d.AnnounceRestart, close: d.Close, done: d.Done(), err: d.Err,
+		reload: func(ctx context.Context) error {
+			_, err := files.reload(ctx) // the log has the warnings
+			return err
+		},
+		leave: d.Leave, announceRestart: d.AnnounceRestart, close: d.Close, done: d.Done(), err: d.Err,
 		notify: systemdNotify, changed: r.changed, asked: r.asked, log: log.Logger,
 		leaveOnInterrupt: !settings.Leaving.SkipOnInterrupt, leaveOnTerminate: settings.Leaving.OnTerminate,
 	}

@@ -309,6 +309,24 @@ func TestReloadCommandShowsTheMistake(t *testing.T) {
 	}
 }
 
+func TestReloadCommandShowsNewWarnings(t *testing.T) {
+	const web, db = `service { name = "web", address = "10.1.0.300" }`, `service { name = "db", address = "10.1.0" }`
+	c, file := startDev(t, web)
+	if got := c.state(); got != stateReady {
+		t.Fatalf("first state %q", got)
+	}
+	if err := os.WriteFile(file, []byte(web+"\n"+db), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	code, _, errs := execute(t, "reload", "-http-addr="+c.addr)
+	if code != 0 || !strings.Contains(errs, `"10.1.0" is neither an IP address`) || strings.Contains(errs, "10.1.0.300") {
+		t.Errorf("reload: exit %d, %q, want only the warning about db", code, errs)
+	}
+	if code, _, errs := execute(t, "reload", "-http-addr="+c.addr); code != 0 || errs != "" {
+		t.Errorf("reload without a change: exit %d, %q", code, errs)
+	}
+}
+
 func TestAgentThatCannotStart(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"os"
+	"slices"
 	"sync"
 
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/internal/logx"
+	"consul.internal/internal/warning"
 	"consul.internal/model/condition"
 )
 
@@ -16,9 +18,10 @@ type reloader struct {
 	args []string
 	log  *logx.Logger
 
-	mu     sync.Mutex
-	agent  *daemon.Daemon
-	failed error // of the latest reload
+	mu       sync.Mutex
+	agent    *daemon.Daemon
+	failed   error    // of the latest reload
+	warnings []string // about the configuration in effect
 }
 
 // attach sets the agent to reload. A move to another address replaces the agent.
@@ -28,14 +31,21 @@ func (r *reloader) attach(d *daemon.Daemon) {
 	r.agent = d
 }
 
-// reload reads the configuration and applies it. An invalid configuration changes nothing.
-func (r *reloader) reload(context.Context) error {
+// reload reads the configuration and applies it. An invalid configuration changes nothing. It returns the warnings that the
+// former configuration did not have.
+func (r *reloader) reload(context.Context) (added warning.List, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	systemdNotify(stateReloading())
 	defer systemdNotify(stateReady)
+	former := r.warnings
 	r.failed = r.apply()
-	return r.failed
+	for _, w := range r.warnings {
+		if !slices.Contains(former, w) {
+			added.Addf("%s", w)
+		}
+	}
+	return added, r.failed
 }
 
 func (r *reloader) apply() error {
@@ -50,6 +60,7 @@ func (r *reloader) apply() error {
 	if err := r.agent.Reload(settings); err != nil {
 		return err
 	}
+	r.warnings = warnings
 	return r.log.SetLevel(settings.Log.Level)
 }
 

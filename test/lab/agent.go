@@ -7,6 +7,7 @@ import (
 	"consul.internal/configs"
 	"consul.internal/daemon"
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/warning"
 	"consul.internal/model/trust"
 )
 
@@ -24,12 +25,12 @@ type Agent struct {
 func Open(ctx context.Context, settings *configs.Settings, opts daemon.Options, load func() (*configs.Settings, error)) (*Agent, error) {
 	var d *daemon.Daemon
 	opts.CPU = cpu.New(func() int { return 1 })
-	opts.Reload = func(context.Context) error {
+	opts.Reload = func(context.Context) (warning.List, error) {
 		next, err := load()
 		if err != nil {
-			return err
+			return nil, err
 		}
-		return d.Reload(next)
+		return nil, d.Reload(next)
 	}
 	d, err := daemon.New(settings, opts)
 	if err != nil {
