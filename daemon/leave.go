@@ -32,7 +32,7 @@ func (d *Daemon) Leave(ctx context.Context) error {
 }
 
 // leaveFor is like Leave, but for HTTP API requests. The agent closes leaveGrace after leaveFor returns. That delay is long enough
-// to deliver the reply, and short enough that an agent started next finds the ports free.
+// to deliver the reply.
 func (d *Daemon) leaveFor(client context.Context) error {
 	ctx := context.WithoutCancel(client) // the agent leaves even if the client does not wait
 	if alone := d.depart(ctx); !alone {

@@ -22,7 +22,7 @@ var (
 		Remedy: do(`run "%s" on its servers, and start those that are stopped; if they are healthy, "%s" on a server here checks the path; `+
 			"if they have new addresses, run on a server here: %s",
 			cmd{"consul", "status"}, cmd{"consul", "doctor"}, cmd{"sudo", "consul", "join", "-wan", "ADDRESS"}),
-		OnlyIf: "it is gone for good",
+		OnlyIf: "it is gone for good or has another name now",
 		Final:  do(`see "A datacenter that will not return" in docs/guides/recovery.md`),
 	}
 	DatacenterAbsent = Problem{

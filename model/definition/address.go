@@ -22,6 +22,8 @@ func AddressWarnings(what, name, address string, tagged map[string]catalog.Servi
 		advice := "write only the address or the name"
 		if host, port, err := net.SplitHostPort(a); err == nil && digits.MatchString(port) && !strings.Contains(host, "/") {
 			advice = "write " + host + " as the address, and " + port + " as the port of the service"
+		} else if onlyNumbers.MatchString(a) {
+			advice = "write four numbers from 0 to 255, without leading zeros"
 		}
 		list.Addf("%s %.100q: the address %.100q is neither an IP address nor a host name, so DNS clients cannot reach it: %.200s",
 			what, name, a, advice)

@@ -62,7 +62,8 @@ func TestAddressWarnings(t *testing.T) {
 		"10.0.0.5:8080":       "write 10.0.0.5 as the address, and 8080 as the port",
 		"[2001:db8::1]:80":    "write 2001:db8::1 as the address",
 		"db.example.com:5432": "write db.example.com as the address",
-		"http://10.0.0.5":     "write only the address", "10.0.0.5/24": "write only", "10.0.0.256": "write only", "[::1]": "write only",
+		"http://10.0.0.5":     "write only the address", "10.0.0.5/24": "write only", "[::1]": "write only",
+		"10.0.0.256": "four numbers", "10.0.01": "four numbers",
 	} {
 		for _, fields := range []string{`"Address":"` + address + `"`, `"TaggedAddresses":{"wan":{"Address":"` + address + `"}}`} {
 			s := decoded(t, fields)
