@@ -61,11 +61,11 @@ give_up() {
 	exit 1
 }
 
-# stay prints its standard input, and reports agents that end. The program $dir/start starts them again. Its request holds for
-# five seconds and once for each agent, because "consul leave" returns before the agent's process exits.
+# stay prints its standard input, and reports agents that end. The program $dir/start starts them again. If none has ended, its request holds
+# for five seconds, because "consul leave" returns before the agent's process exits.
 stay() {
-	local i until=0 started=()
-	trap 'until=$((SECONDS + 5)) started=()' USR1
+	local i until=0
+	trap 'until=$((SECONDS + 5))' USR1
 	printf '#!/bin/sh\nkill -USR1 %d && echo "Starting the agents that have ended."\n' $$ >"$dir/start"
 	chmod +x "$dir/start"
 	cat
@@ -73,8 +73,8 @@ stay() {
 		all_running || echo "The rest keeps running. To start the agent again, run $dir/start"
 		[ $SECONDS -lt $until ] || continue
 		for i in "${!pids[@]}"; do
-			[ -z "${pids[i]}${started[i]:-}" ] || continue
-			started[i]=yes
+			[ -z "${pids[i]}" ] || continue
+			until=0
 			launch "$i"
 			echo "The agent ${names[i]} is starting again."
 		done
