@@ -140,8 +140,10 @@ func (f *Facts) usesServerPort() bool {
 // gossip advises on gossip ports that work only in part.
 func (f *Facts) gossip() (l condition.List) {
 	persists := func(c reach.Contact) bool { return c.FailsNow() && c.Lasts() && c.Failures >= minUnanswered }
+	// A member that lists all others as failed probes nobody, so its last failures stand until a probe is answered.
+	stands := func(c reach.Contact) bool { return c.Failures >= minUnanswered && c.For+c.Age >= reach.Patience }
 	switch s := f.Symptoms; {
-	case persists(s.Streams) && f.usesServerPort(): // gossip may list all servers as failed at this moment
+	case stands(s.Streams) && f.usesServerPort():
 		l.Add(condition.GossipBlocked.As(condition.Advice).With(fmt.Sprint(f.LAN.Port())),
 			"%s reaches no member at gossip port %d over UDP or TCP, although a server answers at its server port", f.Node, f.LAN.Port())
 	case f.LANJoin.Alone:

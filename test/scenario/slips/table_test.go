@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/condition"
@@ -238,4 +239,19 @@ func TestSlips(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestGossipBlockedForLong closes the gossip port of a running server. It soon lists all others as failed, and probes nobody.
+func TestGossipBlockedForLong(t *testing.T) {
+	lab.Bubble(t, func(t *testing.T) {
+		h := newByHand(t, threeServers)
+		h.start()
+		time.Sleep(promised)
+		h.apply(firewall(drop, "1s3", "", 8301), firewall(drop, "", "1s3", 8301))
+		time.Sleep(5 * time.Minute)
+		blocked := advice("1s3", "gossip-blocked", "port 8301 over UDP or TCP")
+		h.sees(blocked)
+		h.Net.HealAll()
+		h.seesEnd(blocked)
+	})
 }
