@@ -85,7 +85,10 @@ func (t *trial) choice() *Violation {
 	if t.Stale && len(t.targets) == 1 {
 		t.apply(G2)
 	}
-	i := slices.IndexFunc(t.targets, func(x *target) bool { return x.history.some(always, t.Done, same(t.Addrs)) })
+	i := slices.IndexFunc(t.targets, func(x *target) bool { return t.current(x, same(t.Addrs)) })
+	if i < 0 || t.Stale { // a machine that has moved gives two targets the same instances, but at different times
+		i = slices.IndexFunc(t.targets, func(x *target) bool { return x.history.some(always, t.Done, same(t.Addrs)) })
+	}
 	if i < 0 {
 		return t.wrong(R3, "no target of the name ever had these instances", "")
 	}

@@ -419,6 +419,12 @@ func TestJudge(t *testing.T) {
 			s.Scenes[1].Machines[client].Up = false
 			s.says(x, app, ip(dc1, 101), ip(dc1, 102)).Agent = s1
 		}},
+		{"an instance that has moved to the next target", R3, 50, 21, func(s *story, x float64) {
+			s.Catalogs[dc1] = append(s.Catalogs[dc1], Catalog{At: second(10), Healthy: map[string][]Instance{"web": {{Addr: in2}}}})
+			s.has(20, dc1, "web")
+			s.has(x, dc2, "web")
+			s.says(30, failover, in2)
+		}},
 		{"an instance returns without a check", R5, 39, 20, func(s *story, x float64) {
 			s.Reports = map[netip.Addr][]time.Duration{ip(dc1, 1): {second(x)}}
 			s.has(40, dc1, "web", 1)
