@@ -14,6 +14,13 @@ func TestUplinks(t *testing.T) {
 		s.has(30, dc2, "web", 2)
 		s.says(30+x, remote, in2)
 	}
+	oldSteered := func(s *story, x float64) {
+		name := Name{Text: "steered", Mode: Steered, Spelled: true, Targets: remote.Targets}
+		s.steers(1, dc2, "a+ a-", nil)
+		s.steers(30, dc2, "a- a+", nil)
+		s.answers(29, name, "21")
+		s.answers(30+x, name, "21 stale")
+	}
 	staleFor := func(s *story, x float64) {
 		for _, at := range []float64{30, 32, 30 + x} {
 			s.says(at, remote, in2).Stale = true
@@ -40,6 +47,7 @@ func TestUplinks(t *testing.T) {
 	}{
 		{"far: an old answer", FarUplink(), R3, 2.6, 2.7, oldAnswer},
 		{"narrow: an old answer", NarrowUplink(), R3, 2.2, 2.4, oldAnswer},
+		{"narrow: an old stale answer for a steered name", NarrowUplink(), Shares, 7.2, 7.4, oldSteered},
 		{"far: a stale spell", FarUplink(), R3, 5, 5.1, staleFor},
 		{"narrow: a stale spell", NarrowUplink(), R3, 5, 5.1, staleFor},
 		{"far: stale after a cut", FarUplink(), R3, 15, 16, staleAfterCut},

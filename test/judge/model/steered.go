@@ -315,7 +315,11 @@ func (t *trial) options(x *target) []knowledge {
 	known = known && holds(t.self.accepted, true, shown-catchUp, t.Done) && holds(t.self.forgotten[x.DC], false, shown-catchUp, t.Done) &&
 		!states.some(shown-x.fresh, t.Done, func(s service) bool { return len(s.members) == 0 })
 	if known && t.undisturbed(shown) { // the agent has followed the target since, for as long as it could
-		x.heard = max(x.heard, shown, t.self.lastSettled(x.DC, min(t.Asked, shown+followLimit)))
+		until := t.Asked
+		if x.lags {
+			until -= staleLimit
+		}
+		x.heard = max(x.heard, shown, t.self.lastSettled(x.DC, min(until, shown+followLimit)))
 	}
 	part := t.partOf(x)
 	since := x.heard
