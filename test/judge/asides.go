@@ -33,10 +33,7 @@ func (w *world) placeBeside(m, neighbour *machine) {
 	w.change(func() {
 		w.beside = append(w.beside, m)
 		neighbour.beside = append(neighbour.beside, m.ip)
-		for _, other := range w.machines {
-			w.wire(neighbour, other)
-			w.wire(other, neighbour)
-		}
+		w.wireAll(neighbour)
 	})
 }
 

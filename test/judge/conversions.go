@@ -84,9 +84,14 @@ func (c *conversion) convert(kind string, dc model.Datacenter) undo {
 		if c.layout.Enrolled || (!m.Server && c.random.IntN(3) == 0) {
 			c.erase(m) // "consul enroll" moves the data aside
 		}
+		if c.layout.Asked && dc != m.DC { // package model takes an instance's address for the name of its datacenter
+			c.moveRegistrations("", ".aside")
+		}
 		c.startConverted(dc)
 	}, func(*machine) {
 		c.stop(c.converted)
+		c.relocate(nil)
+		c.moveRegistrations(".aside", "")
 		c.change(func() { m.resets++ }) // the disk has the names of another agent
 		if !c.layout.Enrolled {
 			c.start(m)
@@ -134,6 +139,7 @@ func (c *conversion) startConverted(dc model.Datacenter) {
 	}
 	as.nic.Store(m.nic.Load())
 	as.clockError.Store(m.clockError.Load())
+	c.relocate(as)
 	if c.layout.Enrolled {
 		e := c.inviteAndEnrol(as, dc, forClient(), c.await)
 		c.onDisk(identity.Save(c.identityDir(as), e.Identity))
@@ -149,6 +155,25 @@ func (c *conversion) startConverted(dc model.Datacenter) {
 	if err := c.startAside(as); err != nil {
 		c.abort(G6, "%v", err)
 	}
+}
+
+// moveRegistrations changes the suffix of the directories with what was registered over HTTP, as far as they exist.
+func (c *conversion) moveRegistrations(from, to string) {
+	for _, name := range []string{"services", "checks"} {
+		dir := filepath.Join(c.dataDir(c.original), name)
+		if _, err := os.Stat(dir + from); err == nil {
+			c.onDisk(os.RemoveAll(dir + to))
+			c.onDisk(os.Rename(dir+from, dir+to))
+		}
+	}
+}
+
+// relocate puts the machine into the LAN of the agent that it runs next. With nil, that is the original.
+func (c *conversion) relocate(as *machine) {
+	c.change(func() {
+		c.original.runsAs = as
+		c.wireAll(c.original)
+	})
 }
 
 // checkDeparture checks that the datacenter of a stopped agent drops its instance of a service, and then its node.

@@ -64,10 +64,7 @@ func (x exchange) rotate(ms []*machine) {
 			m.ip, m.host, next.ip, next.host = next.ip, next.host, m.ip, m.host
 		}
 		for _, m := range ms {
-			for _, other := range x.machines {
-				x.wire(m, other)
-				x.wire(other, m)
-			}
+			x.wireAll(m)
 		}
 	})
 	x.begin(addressesExchanged, fmt.Sprint(ms), nil)

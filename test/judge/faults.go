@@ -149,15 +149,23 @@ func (w *world) countCuts(cuts []cut, delta int) {
 	})
 }
 
+// wireAll wires a machine to all others, in both directions. The caller holds w.mu.
+func (w *world) wireAll(m *machine) {
+	for _, other := range w.machines {
+		w.wire(m, other)
+		w.wire(other, m)
+	}
+}
+
 // wire gives the way between two machines its path and its cuts. The caller holds w.mu.
 func (w *world) wire(from, to *machine) {
 	if from == to {
 		return
 	}
-	rule := w.paths[from.DC][to.DC]
-	rule.Cut = w.cuts[cut{from, to, allPorts}] > 0
 	for _, a := range from.addresses() {
 		for _, b := range to.addresses() {
+			rule := w.paths[from.placeOf(a)][to.placeOf(b)]
+			rule.Cut = w.cuts[cut{from, to, allPorts}] > 0
 			w.net.SetRule(a, b, rule)
 			for _, port := range []uint16{serverPort, lanPort, wanPort} {
 				if w.cuts[cut{from, to, port}] > 0 {
@@ -168,6 +176,14 @@ func (w *world) wire(from, to *machine) {
 			}
 		}
 	}
+}
+
+// placeOf returns the datacenter in whose LAN one of the machine's addresses is.
+func (m *machine) placeOf(addr string) model.Datacenter {
+	if m.runsAs != nil && addr == m.ip {
+		return m.runsAs.DC
+	}
+	return m.DC
 }
 
 // addresses returns those that the cuts of a machine apply to.

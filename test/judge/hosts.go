@@ -47,10 +47,7 @@ func (w *world) plugIn(m *machine) {
 		}
 		m.ip = m.nic.Load().String()
 		m.host = w.net.Host(m.ip)
-		for _, other := range w.machines {
-			w.wire(m, other)
-			w.wire(other, m)
-		}
+		w.wireAll(m)
 	})
 }
 

@@ -113,6 +113,8 @@ type machine struct {
 	// restore is the archive that the next start uses; optional.
 	restore string
 	closing sync.WaitGroup
+	// runsAs is the other agent that the machine runs for some time; see conversions.go. world.mu guards it.
+	runsAs *machine
 
 	args          []string // at the last start
 	awaitsRestart bool     // a reload may have left a change for the next one
