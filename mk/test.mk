@@ -34,9 +34,9 @@ test-hostile: ### besiege a real agent with slow and idle clients, floods, large
 	$(GO) test -count=1 -v -timeout 30m -run '^Test(Hostile|NameFlood)$$' ./test/scenario/process -args -hostile.full
 
 # The former release is built out of the history.
-test-upgrade: ### upgrade a cluster of the release FROM (default 48aac55) under writes, by the random plans of two SEEDS (SEED=n for one), a hub with two linked sites, and an enrolled federation
+test-upgrade: ### upgrade a cluster of the release FROM (default 7b9dedf) under writes, by the random plans of two SEEDS (SEED=n for one), a hub with two linked sites, and an enrolled federation
 	@mkdir -p $(BUILD)/upgrade && rm -rf $(BUILD)/upgrade/*
-	git archive $(or $(FROM),48aac55) | tar -x -C $(BUILD)/upgrade
+	git archive $(or $(FROM),7b9dedf) | tar -x -C $(BUILD)/upgrade
 	cd $(BUILD)/upgrade && $(GO) build -trimpath -o ../consul-former ./cmd/consul
 	$(GO) test -count=1 -v -timeout 4h -run '^TestRollingUpgrade' ./test/upgrade -args -upgrade.from=$(CURDIR)/$(BUILD)/consul-former \
 		-upgrade.seed=$(or $(SEED),0) -upgrade.seeds=$(or $(SEEDS),$(if $(SEED),1,2))

@@ -3,7 +3,7 @@
 # The packages of the release FROM, of 0.4.0 and of 0.5.0, and a layer with the Debian packages of the machines, are cached.
 # FORMATS may add rpm. NO_CASES=1 leaves out the two old packages, which only the tests named case-* install.
 set -euo pipefail
-binary=$(realpath "$1") go=${GO:-go} from=${FROM:-48aac55} formats=${FORMATS:-deb}
+binary=$(realpath "$1") go=${GO:-go} from=${FROM:-7b9dedf} formats=${FORMATS:-deb}
 cd "$(dirname "$0")/.."
 [ "$(id -u)" = 0 ] || { echo "test-machines: root is needed for namespaces; nothing was tested" >&2; exit 1; }
 # The mounts of this script end with it.

@@ -24,7 +24,7 @@ mkdir "$work"/{root,boot,upgrade,former}
 for root in root boot upgrade; do tar -C "$work/$root" -xf "$image"; done
 FORMATS='deb rpm' VERSION=1.21.0~test "$scripts/packages.sh" "$binary" "$work/1"
 FORMATS=deb "$scripts/packages.sh" "$binary" "$work/2"
-git -C "$scripts/.." archive "${FROM:-48aac55}" | tar -x -C "$work/former"
+git -C "$scripts/.." archive "${FROM:-7b9dedf}" | tar -x -C "$work/former"
 make -s -C "$work/former" packages
 if command -v rpm >/dev/null; then
 	rpm -qpl "$work"/1/packages/*.rpm >"$work/rpm.txt"

@@ -152,13 +152,13 @@ func TestUnsupportedDatacenterIsNamed(t *testing.T) {
 			new(knownSites).attach(2, d)
 			d.RemoteServers = func() []backend.RemoteServer {
 				return []backend.RemoteServer{
-					{Name: "five", Datacenter: "site000", Level: capability.Threshold},
-					{Name: "six", Datacenter: "site001", Level: capability.Renames}, {Name: "unknown", Datacenter: "site001"},
+					{Name: "seven", Datacenter: "site000", Level: capability.SignOn},
+					{Name: "eight", Datacenter: "site001", Level: capability.KeptCopies}, {Name: "unknown", Datacenter: "site001"},
 				}
 			}
 		})
 		problems := servertest.Do(t, s, rpc.FederationOverview, &rpc.FederationOverviewRequest{Local: true}).Problems
-		const want = "site000: servers there (five) run an unsupported release"
+		const want = "site000: servers there (seven) run an unsupported release"
 		if len(problems) != 1 || !strings.HasPrefix(problems[0].String(), want) {
 			t.Errorf("got the problems %v, want only %q", problems, want)
 		}

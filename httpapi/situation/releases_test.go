@@ -13,8 +13,7 @@ import (
 func TestUnsupportedAgentsAreNamed(t *testing.T) {
 	var members []catalog.Member
 	for name, build := range map[string]string{
-		"two": "1.21.0-dev:a", "four": "1.21.0+0.4.0:a",
-		"five": "1.21.0+0.5.0:a", "six": "1.21.0+0.6.0:a", "seven": "1.21.0+0.7.0:a", "own": version.Build(),
+		"two": "1.21.0-dev:a", "four": "1.21.0+0.4.0:a", "seven": "1.21.0+0.7.0:a", "eight": "1.21.0+0.8.0:a", "own": version.Build(),
 	} {
 		members = append(members, catalog.Member{Name: name, Status: memberAlive, Tags: map[string]string{"build": build}})
 	}
@@ -22,7 +21,7 @@ func TestUnsupportedAgentsAreNamed(t *testing.T) {
 		Base: &edge.Base{Settings: func() edge.Settings { return edge.Settings{} }}, Members: func(bool) []catalog.Member { return members },
 	}}
 	r.noteUnsupported(t.Context())
-	if got := r.report.Findings; len(got) != 1 || got[0].State != Note || !strings.HasSuffix(got[0].Text, ": five, four and two") {
-		t.Errorf("the findings are %+v, want one on five, four and two", got)
+	if got := r.report.Findings; len(got) != 1 || got[0].State != Note || !strings.HasSuffix(got[0].Text, ": four, seven and two") {
+		t.Errorf("the findings are %+v, want one on four, seven and two", got)
 	}
 }

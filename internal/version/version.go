@@ -10,7 +10,7 @@ const (
 	// API is the Consul release whose interfaces this program implements.
 	API = "1.21.0"
 	// Release is this program's own version number. CHANGELOG.md has a section for each release.
-	Release = "0.8.0"
+	Release = "0.9.0"
 	// Version is the version that the program reports. Clients compare it with Consul versions, so Release is appended as semver
 	// build metadata, which comparisons ignore. A prerelease suffix would fail constraints such as ">= 1.8.0" in Nomad.
 	Version = API + "+" + Release
@@ -39,17 +39,15 @@ func stamp(key string) string {
 	return ""
 }
 
-// Build returns the version and short revision, such as "1.21.0+0.8.0:0a1b2c3d", as used in
+// Build returns the version and short revision, such as "1.21.0+0.9.0:0a1b2c3d", as used in
 // gossip tags and /v1/agent/self.
 func Build() string { return Version + ":" + shortRevision() }
 
 // UpgradeAdvice ends every message about an agent that runs an unsupported release.
-const UpgradeAdvice = "upgrade agents of 0.5.0 and older through the intermediate releases; see docs/guides/upgrade.md"
+const UpgradeAdvice = "upgrade agents of 0.7.0 and older through the intermediate releases; see docs/guides/upgrade.md"
 
-// IsUnsupported reports whether a Version or Build string belongs to a release before the two previous ones.
-func IsUnsupported(version string) bool {
-	return IsBeforeRelease4(version) || IsRelease4(version) || IsRelease5(version)
-}
+// IsUnsupported reports whether a Version or Build string belongs to a release before the previous one.
+func IsUnsupported(version string) bool { return version != "" && !IsRelease8OrLater(version) }
 
 // IsBeforeRelease4 reports whether a Version or Build string belongs to release 0.3.x or an earlier one.
 func IsBeforeRelease4(version string) bool {
@@ -75,7 +73,7 @@ func shortRevision() string {
 
 // IsBeforeRelease7 reports whether a Version or Build string belongs to release 0.6.x or an earlier one.
 func IsBeforeRelease7(version string) bool {
-	return IsUnsupported(version) || strings.Contains(version, "+0.6.")
+	return IsBeforeRelease4(version) || IsRelease4(version) || IsRelease5(version) || strings.Contains(version, "+0.6.")
 }
 
 // IsRelease8OrLater reports whether a Version or Build string is known, and belongs to release 0.8.0 or a later one.

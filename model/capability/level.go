@@ -59,7 +59,7 @@ const (
 )
 
 // IsUnsupported reports whether l is known, and belongs to a release for which version.IsUnsupported holds.
-func (l Level) IsUnsupported() bool { return l != 0 && l < Renames }
+func (l Level) IsUnsupported() bool { return l != 0 && l < KeptCopies }
 
 // Release returns the first release that supports l.
 func (l Level) Release() string {

@@ -183,7 +183,7 @@ var (
 	}
 	AgentUnsupported = Problem{
 		Code: "agent-unsupported", Topic: "agents", Severity: Advice,
-		Meaning: "Some agents run a release that is older than the two previous ones.",
+		Meaning: "Some agents run a release that is older than the previous one.",
 		Remedy:  do("upgrade them through the intermediate releases; see docs/guides/upgrade.md"),
 	}
 	ServersOutdated = Problem{

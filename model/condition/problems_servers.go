@@ -204,7 +204,7 @@ var (
 	HistoryOfOldRelease = Problem{
 		Code: "history-of-old-release", Topic: "servers", Severity: Degraded,
 		Meaning: "A server with another history runs a release that cannot give way.",
-		Remedy:  do("upgrade {SERVER} to release 0.6.0 or later; the servers then decide by themselves"),
+		Remedy:  do("upgrade {SERVER}; the servers then decide by themselves"),
 	}
 	HistoryDropped = Problem{
 		Code: "history-dropped", Topic: "servers", Severity: Degraded,

@@ -38,7 +38,7 @@ func TestCorePages(t *testing.T) {
 }
 
 // supportedReleases is how many releases can share a cluster.
-const supportedReleases = 3
+const supportedReleases = 2
 
 var (
 	releaseNumber = regexp.MustCompile(`(?:^|[^\d.v])(0\.(\d+)\.0)(?:$|[^\d.]|\.(?:\s|$))`)
@@ -64,7 +64,7 @@ func unsupported(text, current string) (found []string) {
 
 func TestNoUnsupportedReleases(t *testing.T) {
 	const sample = "Since 0.4.0. Not 0.5.0, 10.0.1.0 or v0.3.0.\n\n| Release | Format |\n|---|---|\n| 0.1.0 | 1 |\n\n| Key | Note |\n| a | 0.2.0 |\n"
-	if got := unsupported(sample, "0.7.0"); !slices.Equal(got, []string{"0.4.0", "0.2.0"}) {
+	if got := unsupported(sample, "0.6.0"); !slices.Equal(got, []string{"0.4.0", "0.2.0"}) {
 		t.Errorf("unsupported(%q) = %q, want 0.4.0 and 0.2.0", sample, got)
 	}
 	for _, page := range slices.Concat(glob(t, "*.md"), glob(t, "*/README.md"), glob(t, "docs/*/*.md")) {

@@ -14,8 +14,8 @@ import (
 	"consul.internal/test/harness"
 )
 
-// TestRollingUpgradeExchangedAddresses upgrades servers that have restarted with each other's addresses, which leaves release 0.7.0
-// without a working leader. They must recover without a peers.json.
+// TestRollingUpgradeExchangedAddresses upgrades servers that have restarted with each other's addresses. They must keep their data
+// and their votes without a peers.json.
 func TestRollingUpgradeExchangedAddresses(t *testing.T) {
 	former, newer := formerBinary(t), harness.Binary(t)
 	addrs := []string{harness.Loopback(t), harness.Loopback(t), harness.Loopback(t)}

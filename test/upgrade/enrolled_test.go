@@ -19,9 +19,6 @@ import (
 // while its datacenter has both releases, and another one after all have been upgraded. No file is edited.
 func TestRollingUpgradeEnrolled(t *testing.T) {
 	former, newer := formerBinary(t), harness.Binary(t)
-	if exec.CommandContext(t.Context(), former, "invite", "-help").Run() != nil {
-		t.Skip("the former release has no enrolment")
-	}
 	u := startFormerEnrolled(t, former)
 	spare := u.insist("fra1", "invite")
 

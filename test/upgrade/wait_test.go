@@ -11,8 +11,7 @@ import (
 	"consul.internal/test/lab"
 )
 
-// TestRollingUpgradeWait checks that agents of the former release take part in a wait and in "consul lookups". Agents of 0.6.0
-// cannot, so both commands must name them, and must not begin at such an agent.
+// TestRollingUpgradeWait checks that agents of the former release take part in a wait and in "consul lookups".
 func TestRollingUpgradeWait(t *testing.T) {
 	former, newer := formerBinary(t), harness.Binary(t)
 	leader := lab.Spawn(t, newer, harness.Loopback(t), t.TempDir())
@@ -42,18 +41,8 @@ func TestRollingUpgradeWait(t *testing.T) {
 		}
 	}
 	const drain = "drain -node=client -for=1h -wait -datacenter="
-	if harness.Release(t, former) >= 7 {
-		for _, at := range []*harness.Agent{client, follower.Agent, leader.Agent} {
-			run(at, "lookups consul", 4, "at 4 agents", "began to record within the period")
-			run(at, drain+"dc1", 0, "4 of 4 agents")
-		}
-		return
+	for _, at := range []*harness.Agent{client, follower.Agent, leader.Agent} {
+		run(at, "lookups consul", 4, "at 4 agents", "began to record within the period")
+		run(at, drain+"dc1", 0, "4 of 4 agents")
 	}
-	run(client, "lookups consul", 1, "the agent runs a release before 0.7.0")
-	run(leader.Agent, "lookups consul", 4, "client, follower (dc1) each runs a release before", "dc2 a server there")
-	run(client, drain+"dc1", 1, "nothing was changed", "the agent runs a release before 0.7.0")
-	run(leader.Agent, drain+"dc2", 1, "nothing was changed", "a server of datacenter dc2")
-	awaitText(t, leader.Agent, "/v1/drains", "[]")
-	awaitText(t, far.Agent, "/v1/drains", "[]")
-	run(leader.Agent, drain+"dc1", 4, "1 of 3 agents", "client (dc1) runs a release before", "follower (dc1) runs a release before", "dc2 a server there")
 }
