@@ -78,7 +78,7 @@ func TestLostAddresses(t *testing.T) {
 
 func TestLostAddressTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		own, err := tokens.New(map[tokens.Kind]string{tokens.Default: "default", tokens.Agent: "agent"}, "", false, zap.NewNop())
+		own, err := tokens.New(map[tokens.Kind]string{tokens.Default: "default", tokens.Agent: "agent"}, "", tokens.Never, zap.NewNop())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -234,7 +234,7 @@ func TestContainerChecksChange(t *testing.T) {
 func TestContainerToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServers()
-		store, _ := tokens.New(map[tokens.Kind]string{tokens.Agent: "agent", tokens.Default: "default"}, "", false, zap.NewNop())
+		store, _ := tokens.New(map[tokens.Kind]string{tokens.Agent: "agent", tokens.Default: "default"}, "", tokens.Never, zap.NewNop())
 		l := open(t, s, withContainers(t), func(d *Deps) { d.Tokens = store })
 		synctest.Wait()
 		s.take()

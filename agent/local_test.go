@@ -339,7 +339,7 @@ func TestMaintenanceTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		own, err := tokens.New(map[tokens.Kind]string{
 			tokens.Default: "default", tokens.Agent: "agent", tokens.FileService: "files",
-		}, "", false, zap.NewNop())
+		}, "", tokens.Never, zap.NewNop())
 		if err != nil {
 			t.Fatal(err)
 		}

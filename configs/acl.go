@@ -1,13 +1,17 @@
 package configs
 
-import "time"
+import (
+	"time"
+
+	"consul.internal/agent/tokens"
+)
 
 func (r *resolver) acl() ACL {
 	f := &r.f.ACL
 	a := ACL{
 		Enabled: value(f.Enabled), DefaultPolicy: value(f.DefaultPolicy), DownPolicy: value(f.DownPolicy),
 		TokenTTL: value(f.TokenTTL), PolicyTTL: value(f.PolicyTTL), RoleTTL: value(f.RoleTTL),
-		KeyListPolicy: value(f.EnableKeyListPolicy), TokenPersistence: value(f.EnableTokenPersistence),
+		KeyListPolicy: value(f.EnableKeyListPolicy), TokenPersistence: f.tokenPersistence(),
 		TokenReplication: value(f.EnableTokenReplication),
 		Tokens: Tokens{
 			InitialManagement: value(f.Tokens.InitialManagement), AgentRecovery: value(f.Tokens.AgentRecovery),
@@ -18,10 +22,22 @@ func (r *resolver) acl() ACL {
 	if t := a.Tokens; !a.Enabled && t != (Tokens{}) {
 		r.warnf("acl.tokens", "acl.tokens has no effect unless acl.enabled is true")
 	}
-	if a.Enabled && a.TokenPersistence && value(r.f.DataDir) == "" && !r.dev {
+	if a.TokenPersistence == tokens.Always && value(r.f.DataDir) == "" && !r.dev {
 		r.errorf("acl.enable_token_persistence", "acl.enable_token_persistence needs a data_dir")
 	}
 	return a
+}
+
+func (f *aclFile) tokenPersistence() tokens.Persistence {
+	switch {
+	case !value(f.Enabled):
+		return tokens.Never
+	case f.EnableTokenPersistence == nil:
+		return tokens.UntilFileChanges
+	case *f.EnableTokenPersistence:
+		return tokens.Always
+	}
+	return tokens.Never
 }
 
 type aclFile struct {
@@ -32,7 +48,7 @@ type aclFile struct {
 	RoleTTL                *time.Duration `hcl:"role_ttl" doc:"another limit on how long permissions are cached; see token_ttl"`
 	TokenTTL               *time.Duration `hcl:"token_ttl" doc:"how long a token's permissions are cached; the shortest of token_ttl, policy_ttl and role_ttl applies"`
 	EnableKeyListPolicy    *bool          `hcl:"enable_key_list_policy" doc:"require the list permission to list keys"`
-	EnableTokenPersistence *bool          `hcl:"enable_token_persistence" doc:"keep tokens set over HTTP across restarts"`
+	EnableTokenPersistence *bool          `hcl:"enable_token_persistence" doc:"keep tokens set over HTTP across restarts; if unset, each is kept until its key in acl.tokens changes"`
 	EnableTokenReplication *bool          `hcl:"enable_token_replication" doc:"replicate tokens from the primary datacenter"`
 	MSPDisableBootstrap    *bool          `hcl:"msp_disable_bootstrap" later:"enterprise" doc:"disable ACL bootstrapping"`
 	Tokens                 struct {
@@ -61,7 +77,7 @@ type ACL struct {
 	PolicyTTL        time.Duration
 	RoleTTL          time.Duration
 	KeyListPolicy    bool
-	TokenPersistence bool
+	TokenPersistence tokens.Persistence
 	TokenReplication bool
 	Tokens           Tokens
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"consul.internal/agent/tokens"
 )
 
 // TestOlderACLKeys loads the keys that old guides use: acl_datacenter turns ACLs on,
@@ -18,7 +20,7 @@ func TestOlderACLKeys(t *testing.T) {
 	s, _ := mustLoad(t, "-config-file=a.json")
 	want := ACL{
 		Enabled: true, DefaultPolicy: "deny", DownPolicy: "async-cache", TokenTTL: 9 * time.Second, PolicyTTL: 30 * time.Second, RoleTTL: 30 * time.Second,
-		KeyListPolicy: true, TokenReplication: true,
+		KeyListPolicy: true, TokenPersistence: tokens.UntilFileChanges, TokenReplication: true,
 		Tokens: Tokens{InitialManagement: "m", AgentRecovery: "am", Default: "t", Agent: "at", Replication: "r"},
 	}
 	if s.ACL != want {
@@ -50,7 +52,8 @@ acl {
 	if len(warnings) != 0 {
 		t.Errorf("warnings %q", warnings)
 	}
-	if want := (Tokens{"m", "r", "a", "u", "n", "p", "c"}); s.ACL.Tokens != want || !s.ACL.TokenPersistence || s.ACL.TokenTTL != time.Second {
+	if want := (Tokens{"m", "r", "a", "u", "n", "p", "c"}); s.ACL.Tokens != want || s.ACL.TokenPersistence != tokens.Always ||
+		s.ACL.TokenTTL != time.Second {
 		t.Errorf("ACL settings = %+v, want tokens %+v, persistence and a token TTL of 1s", s.ACL, want)
 	}
 	_, warnings = mustLoad(t, "-config-file=b.hcl")

@@ -78,7 +78,7 @@ func (d *Daemon) openGuard() (err error) {
 	cfg := guard.Config{
 		Node: s.Node.Name, Datacenter: s.Node.Datacenter, PrimaryDatacenter: s.Node.PrimaryDatacenter,
 		Server: s.Server.Enabled, Branch: d.inBranch(), DNS: len(s.DNS.Addrs) > 0, TokenReplication: s.ACL.TokenReplication,
-		Persistent: s.ACL.TokenPersistence && s.Paths.DataDir != "", Resolver: resolverConfig(s),
+		Persistent: d.tokens.Persists(), Resolver: resolverConfig(s),
 	}
 	if d.keeper != nil {
 		cfg.EnrolledToken = d.keeper.State().Self.Accessors.Agent

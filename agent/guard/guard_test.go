@@ -40,7 +40,7 @@ func (r rulesOf) Call(_ context.Context, _ string, in, out any) error {
 // open returns the Guard of a client agent under the default policy "deny".
 func open(t *testing.T, own map[tokens.Kind]string, servers rulesOf, change ...func(*Deps)) (*Guard, *observer.ObservedLogs) {
 	t.Helper()
-	store, err := tokens.New(own, "", false, zap.NewNop())
+	store, err := tokens.New(own, "", tokens.Never, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}

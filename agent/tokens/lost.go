@@ -14,7 +14,7 @@ import (
 	"consul.internal/internal/notify"
 )
 
-// This file detects that the agent has lost its token for DNS queries, as happens at a restart if the token was set by a command. The
+// This file detects that the agent has lost its token for DNS queries, as happens if the token vanishes from the files. The
 // weaker token that replaces it may hide private DNS zones, whose names must still not be sent to the recursors. The cause of the loss does
 // not matter: an empty token in a command is more likely an unset variable than a request to publish those names.
 
@@ -57,7 +57,7 @@ func (t *Store) noteTokens() {
 	lost := !has.DNS && (had.DNS || (had.Default && !has.Default))
 	if was := t.lost.Swap(lost); lost && !was {
 		t.log.Warn("this agent has lost its token for DNS queries, so the names of DNS zones that it may no longer read are SERVFAIL; " +
-			"set acl.tokens.dns, or set the token by command with acl.enable_token_persistence on")
+			"set acl.tokens.dns, or set the token again by command")
 	}
 	if had == t.had && t.hadSaved {
 		return

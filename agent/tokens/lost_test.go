@@ -28,7 +28,7 @@ func TestLostDNS(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		start := func(configured files) *Store {
-			s, err := New(configured, dir, false, zap.NewNop())
+			s, err := New(configured, dir, Never, zap.NewNop())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -50,7 +50,7 @@ func TestLostDNS(t *testing.T) {
 func TestClearedDNSTokenIsLost(t *testing.T) {
 	for _, kind := range []Kind{DNS, Default} {
 		dir := t.TempDir()
-		s, err := New(map[Kind]string{kind: "a"}, dir, false, zap.NewNop())
+		s, err := New(map[Kind]string{kind: "a"}, dir, Never, zap.NewNop())
 		if err != nil {
 			t.Fatal(err)
 		}

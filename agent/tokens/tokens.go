@@ -3,19 +3,13 @@ package tokens
 import (
 	"cmp"
 	"crypto/subtle"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 
 	"go.uber.org/zap"
 
-	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
 )
 
@@ -35,30 +29,19 @@ const (
 	Containers Kind = "containers"
 )
 
-// fileFormat is the version of the file. Files with other versions are not loaded.
-const fileFormat = 1
-
-// tokensFile is the file in the data directory that stores tokens set through the HTTP API.
-const tokensFile = "acl-tokens.json"
-
-// savedTokens is the content of tokensFile.
-type savedTokens struct {
-	Format int             `json:"format"`
-	Tokens map[Kind]string `json:"tokens"`
-}
-
-// Store holds the agent's own tokens. Tokens set through the HTTP API override configured ones, and
-// are lost on exit unless persistence is enabled.
+// Store holds the agent's own tokens. Tokens set through the HTTP API override configured ones; see Persistence for how long.
 type Store struct {
 	log *zap.Logger
 
 	changed func() // optional; called after each token change
 
+	persistence Persistence
+	path        string // of tokensFile
+
 	mu    sync.RWMutex
-	path  string // path of the file; "" disables persistence
 	files map[Kind]string
 	set   map[Kind]string // from the HTTP API; "" means no token, regardless of the configuration
-	saved map[Kind]string // content of the file
+	saved savedTokens
 
 	renewed     map[string]string // see Renew
 	substitutes map[string]string // see Substitute
@@ -71,33 +54,15 @@ type Store struct {
 	hadSaved  bool // the file exists
 }
 
-// New returns a Store initialised with the tokens from the configuration files and, if persist is
-// set, those saved in dataDir.
-func New(files map[Kind]string, dataDir string, persist bool, log *zap.Logger) (*Store, error) {
-	t := &Store{log: log, files: files, set: map[Kind]string{}, saved: map[Kind]string{}}
-	if !persist || dataDir == "" {
+// New returns a Store with the tokens from the configuration files, and those that are saved in dataDir.
+func New(files map[Kind]string, dataDir string, persistence Persistence, log *zap.Logger) (*Store, error) {
+	t := &Store{log: log, files: files, set: map[Kind]string{}}
+	if persistence == Never || dataDir == "" {
 		return t, nil
 	}
-	t.path = filepath.Join(dataDir, tokensFile)
-	text, err := os.ReadFile(t.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return t, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("could not read persisted tokens (acl.enable_token_persistence): %w", err)
-	}
-	var s savedTokens
-	if err := json.Unmarshal(text, &s); err != nil || s.Format != fileFormat {
-		log.Error("Could not load persisted tokens: the file is damaged or has another version. Set the tokens again",
-			zap.String("file", t.path))
-		return t, nil
-	}
-	for kind, secret := range s.Tokens {
-		t.set[kind], t.saved[kind] = secret, secret
-		if have := files[kind]; have != "" && have != secret {
-			log.Warn("A token is in the configuration and was also set over HTTP; the agent uses the one set over HTTP",
-				zap.String("token", string(kind)))
-		}
+	t.persistence, t.path = persistence, filepath.Join(dataDir, tokensFile)
+	if err := t.load(); err != nil {
+		return nil, err
 	}
 	return t, nil
 }
@@ -220,8 +185,7 @@ func (t *Store) IsRecovery(secret string) bool {
 	return own != "" && subtle.ConstantTimeCompare([]byte(own), []byte(secret)) == 1
 }
 
-// Set stores a token from the HTTP API; an empty secret clears it. If persisting fails, the previous
-// token stays in effect.
+// Set stores a token from the HTTP API; an empty secret clears it. After an error, the previous token stays in effect.
 func (t *Store) Set(kind Kind, secret string) error {
 	switch kind {
 	case Default, Agent, Recovery, Replication, DNS, FileService:
@@ -239,28 +203,15 @@ func (t *Store) Set(kind Kind, secret string) error {
 func (t *Store) put(kind Kind, secret string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.path != "" {
-		next := map[Kind]string{kind: secret}
-		for k, v := range t.saved {
-			if k != kind {
-				next[k] = v
-			}
-		}
-		text, err := json.MarshalIndent(savedTokens{Format: fileFormat, Tokens: next}, "", "  ")
-		if err != nil {
-			return err
-		}
-		if err := durable.WriteFile(t.path, append(text, '\n')); err != nil {
-			return fault.Newf(fault.Unavailable, "failed to persist the token: %w", err)
-		}
-		t.saved = next
+	if err := t.save(kind, secret); err != nil {
+		return err
 	}
 	t.set[kind] = secret
 	return nil
 }
 
-// Reload replaces the configured tokens. A changed value also replaces the token that was set through the HTTP API, unless that API
-// token was persisted.
+// Reload replaces the configured tokens. A changed value also replaces the token that was set through the HTTP API, unless the
+// Store keeps that token Always.
 func (t *Store) Reload(files map[Kind]string) {
 	t.take(files)
 	t.noteTokens()
@@ -271,9 +222,12 @@ func (t *Store) take(files map[Kind]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, kind := range []Kind{Default, Agent, Recovery, Replication, DNS, FileService} {
-		if _, persisted := t.saved[kind]; !persisted && files[kind] != t.files[kind] {
+		_, saved := t.saved.Tokens[kind]
+		pinned := saved && t.persistence == Always
+		if !pinned && files[kind] != t.files[kind] {
 			delete(t.set, kind)
 		}
 	}
 	t.files = files
+	t.dropReplaced()
 }

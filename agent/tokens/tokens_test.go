@@ -12,7 +12,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-func open(t *testing.T, files map[Kind]string, dir string, persist bool) *Store {
+func open(t *testing.T, files map[Kind]string, dir string, persist Persistence) *Store {
 	t.Helper()
 	k, err := New(files, dir, persist, zap.NewNop())
 	if err != nil {
@@ -22,7 +22,7 @@ func open(t *testing.T, files map[Kind]string, dir string, persist bool) *Store 
 }
 
 func TestFallBack(t *testing.T) {
-	k := open(t, map[Kind]string{Default: "d"}, "", true)
+	k := open(t, map[Kind]string{Default: "d"}, "", Always)
 	for what, got := range map[string]string{"agent": k.Agent(), "dns": k.DNS(), "file services": k.FileServices(), "default": k.Default()} {
 		if got != "d" {
 			t.Errorf("%s: %q, want the default", what, got)
@@ -54,7 +54,7 @@ func TestPersist(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, tokensFile)
 	files := map[Kind]string{Default: "d", Agent: "a"}
-	k := open(t, files, dir, true)
+	k := open(t, files, dir, Always)
 	if err := k.Set(Default, "set"); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestPersist(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("Stat of the token file = %v, %v; want mode 0600", info, err)
 	}
-	k = open(t, files, dir, true)
+	k = open(t, files, dir, Always)
 	if k.Default() != "set" || k.Agent() != "a" || k.DNS() != "dns" {
 		t.Errorf("after a restart: %q %q %q", k.Default(), k.Agent(), k.DNS())
 	}
@@ -75,7 +75,7 @@ func TestPersist(t *testing.T) {
 	if text, err := os.ReadFile(path); err != nil || strings.Contains(string(text), `"a"`) {
 		t.Errorf("the file holds what nobody set: %s, %v", text, err)
 	}
-	if k := open(t, files, dir, false); k.Default() != "d" {
+	if k := open(t, files, dir, Never); k.Default() != "d" {
 		t.Errorf("without persistence: %q", k.Default())
 	}
 
@@ -83,21 +83,21 @@ func TestPersist(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if k := open(t, files, dir, true); k.Default() != "d" {
+		if k := open(t, files, dir, Always); k.Default() != "d" {
 			t.Errorf("with file %q, Default() = %q, want d", text, k.Default())
 		}
 		if left, err := os.ReadFile(path); err != nil || string(left) != text {
 			t.Errorf("%q was changed to %q", text, left)
 		}
 	}
-	gone := open(t, files, filepath.Join(dir, "no", "such"), true)
+	gone := open(t, files, filepath.Join(dir, "no", "such"), Always)
 	if err := gone.Set(Default, "x"); fault.Of(err) != fault.Unavailable || gone.Default() != "d" {
 		t.Errorf("what cannot be persisted counts: %q, %v", gone.Default(), err)
 	}
 }
 
 func TestReload(t *testing.T) {
-	k := open(t, map[Kind]string{Default: "d", DNS: "n"}, "", false)
+	k := open(t, map[Kind]string{Default: "d", DNS: "n"}, "", Never)
 	for _, kind := range []Kind{Default, DNS} {
 		if err := k.Set(kind, "set"); err != nil {
 			t.Fatal(err)

@@ -55,7 +55,7 @@ func watched(t *testing.T, files map[Kind]string, test func(i *issuer, store *St
 		for _, secret := range files {
 			i.ends[secret] = time.Time{}
 		}
-		store := open(t, files, "", false)
+		store := open(t, files, "", Never)
 		core, logs := observer.New(zap.InfoLevel)
 		w := NewWatcher(store, i.ask, zap.New(core))
 		store.Changed(w.Check)

@@ -205,7 +205,7 @@ func reportAgentToken(c *command.Command, client *api.Client, before *acl.Review
 	}
 	if !before.Persistent {
 		c.Fail("Warning: the token will not survive a restart of the agent. "+
-			"Set acl.enable_token_persistence = true, restart and repeat this command;\n"+
+			"Give it a data_dir and remove acl.enable_token_persistence = false, restart and repeat this command;\n"+
 			"or write the secret (consul acl token read -accessor-id %s) into acl.tokens: %s.",
 			shell.Word(token.AccessorID), strings.Join(agentKinds(), ", "))
 	}

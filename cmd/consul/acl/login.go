@@ -114,8 +114,8 @@ func agentTokens(agent *api.Agent) map[string]func(string, *api.WriteOptions) (*
 
 func setAgentToken(a *command.App) *command.Command {
 	c := a.New("consul acl set-agent-token [options] KIND SECRET", "Sets one of the agent's own tokens",
-		`Sets a token that the agent uses for its own requests. The token survives a restart
-if acl.enable_token_persistence is set.
+		`Sets a token that the agent uses for its own requests. The token survives a restart.
+A later change of its key in acl.tokens replaces it.
 
 KIND is one of:
     default      for requests without a token

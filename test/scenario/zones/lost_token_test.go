@@ -15,10 +15,10 @@ import (
 	"consul.internal/test/zones"
 )
 
-// TestZonesStayPrivateWithoutToken restarts a server and a client agent whose DNS token was set by command.
+// TestZonesStayPrivateWithoutToken restarts a server and a client agent whose DNS token was set by command, and not saved.
 func TestZonesStayPrivateWithoutToken(t *testing.T) {
 	hcl := func(string) string {
-		return withRecursor + fmt.Sprintf(`acl { enabled = true, default_policy = "deny"
+		return withRecursor + fmt.Sprintf(`acl { enabled = true, default_policy = "deny", enable_token_persistence = false
 			tokens { initial_management = %q, agent = %[1]q } }`, lab.RootToken)
 	}
 	lab.WithSites(t, "1s1 1c1", hcl, func(e *lab.Sites) {

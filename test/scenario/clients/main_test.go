@@ -1,0 +1,9 @@
+package clients_test
+
+import (
+	"testing"
+
+	"consul.internal/test/lab"
+)
+
+func TestMain(m *testing.M) { lab.Main(m) }
