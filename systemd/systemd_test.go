@@ -207,7 +207,7 @@ func TestTemplateIsTheSameUnit(t *testing.T) {
 		t.Errorf("the template differs in more than its names:\n%s\n\n%s", a, b)
 	}
 	for _, want := range []string{"Type=notify", "User=consul", "AmbientCapabilities=CAP_NET_BIND_SERVICE", "KillSignal=SIGTERM", "RestartKillSignal=SIGUSR2",
-		"StateDirectory=consul consul-snapshots consul-identity", "StateDirectoryMode=0700"} {
+		"StateDirectory=consul consul-snapshots consul-identity", "StateDirectoryMode=0700", "OOMPolicy=continue"} {
 		if !strings.Contains(strings.Join(plain, "\n")+"\n", want+"\n") {
 			t.Errorf("consul.service lacks %s", want)
 		}

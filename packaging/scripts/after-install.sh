@@ -64,6 +64,20 @@ if config=$(realpath -e /etc/consul.d); then
 	done
 fi
 
+# try_restart UNIT restarts a running unit with SIGUSR2. Before version 244, systemd ignores RestartKillSignal and sends SIGTERM, on which
+# an agent leaves its cluster. The script then sends the signal itself, and waits for the exit, because a second signal forces it.
+try_restart() {
+	pid=$(systemctl show --property=MainPID --value "$1")
+	if [ "${pid:-0}" = 0 ] || [ -n "$(systemctl show --property=RestartKillSignal --value "$1")" ]; then
+		systemctl try-restart "$1"
+		return
+	fi
+	systemctl kill --kill-who=main --signal=SIGUSR2 "$1" || true # it may have ended
+	tries=600 # a minute, as TimeoutStopSec
+	while [ $((tries -= 1)) -gt 0 ] && [ "$(systemctl show --property=MainPID --value "$1")" = "$pid" ]; do sleep 0.1; done
+	systemctl restart "$1"
+}
+
 # restart UNIT restarts a running agent. Release 0.1.0 ignores the unit's restart signal,
 # so that systemd would kill it after a minute. Its binary lacks the signal's log line.
 restart() {
@@ -71,7 +85,7 @@ restart() {
 	if [ "${pid:-0}" != 0 ] && ! grep -qaF 'Stopping for a restart' "/proc/$pid/exe"; then
 		systemctl stop "$1" && systemctl start "$1"
 	else
-		systemctl try-restart "$1"
+		try_restart "$1"
 	fi
 }
 
@@ -91,7 +105,7 @@ if [ -d /run/systemd/system ]; then
 			systemctl reload consul-mesh.service || echo "consul-mesh did not reload: see journalctl -u consul-mesh" >&2
 		fi
 		if systemctl is-active --quiet consul-address.service; then
-			systemctl restart consul-address.service || echo "consul-address did not restart: see journalctl -u consul-address" >&2
+			try_restart consul-address.service || echo "consul-address did not restart: see journalctl -u consul-address" >&2
 		fi
 		# The new proxy takes over the listeners, and the old one finishes its connections.
 		if systemctl is-active --quiet consul-proxy.service; then
