@@ -1,10 +1,12 @@
 package configs
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"consul.internal/model/condition"
 )
@@ -59,11 +61,36 @@ func (s *Settings) VolatileDirs(host Host) (dirs []condition.VolatileDir) {
 	}
 	all := host.Mounts()
 	for _, d := range stored {
-		if m, found := mountOf(all, realPath(d.Path)); d.Path != "" && found && !m.outlastsContainer() {
+		if isVolatile(all, d.Path) {
 			dirs = append(dirs, d)
 		}
 	}
 	return dirs
+}
+
+// isVolatile reports whether the files at path are known to end with the container.
+func isVolatile(all []Mount, path string) bool {
+	m, found := mountOf(all, realPath(path))
+	return path != "" && found && !m.outlastsContainer()
+}
+
+// avoidVolatileDataDir replaces a configured data_dir that is unused and on no volume with the image's directory. The official image
+// overrides that key, so files that were written for it often name a directory below /tmp. The flag and the variable apply in both images.
+func (l *loader) avoidVolatileDataDir(host Host) {
+	image, configured := l.in.Image, value(l.merged.DataDir)
+	explicit := image.DataDir != "" || (l.in.given("data-dir") != "" && !l.in.isDefaultCommand())
+	if !image.Inside() || l.in.Dev || explicit || host.Mounts == nil || hasAgentData(configured) {
+		return
+	}
+	const writable = 2 // W_OK; a container with another user may be unable to use the image's directory
+	all := host.Mounts()
+	if !isVolatile(all, configured) || isVolatile(all, image.dataDir()) || syscall.Access(image.dataDir(), writable) != nil {
+		return
+	}
+	l.merged.DataDir = new(image.dataDir())
+	l.warnings = append(l.warnings, fmt.Sprintf(
+		"data_dir has no effect, because %s is on no volume, so the agent uses %s: remove the key, or mount a volume there before the first start",
+		configured, image.dataDir()))
 }
 
 // mountOf returns the mount that contains path. Of two mounts at one point, the later hides the earlier.

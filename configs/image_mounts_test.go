@@ -7,7 +7,7 @@ import (
 )
 
 func TestVolatileDirs(t *testing.T) {
-	write(t, map[string]string{"image/config/a.hcl": "", "image/data/a": ""})
+	write(t, map[string]string{"image/config/a.hcl": "", "image/data/a": "", "image/data2/node-id": "", "memory/node-id": ""})
 	if err := os.Symlink("image/data", "link"); err != nil {
 		t.Fatal(err)
 	}
@@ -44,5 +44,35 @@ func TestVolatileDirs(t *testing.T) {
 	}
 	if s, _, err := Load([]string{"-data-dir=memory", "-bind=127.0.0.1"}, host); err != nil || s.VolatileDirs(host) != nil {
 		t.Errorf("outside the image, Load returns %v or finds volatile directories", err)
+	}
+}
+
+func TestDataDirOnNoVolume(t *testing.T) {
+	write(t, map[string]string{"image/config/a.hcl": "", "image/data/a": "", "used/node-id": "", "logs/consul.log": ""})
+	const root, data, other = "1 0 0:1 / / rw - overlay overlay rw\n", "2 1 8:1 /a HERE/image/data rw - ext4 /dev/sda1 rw\n",
+		"3 1 8:1 /b HERE/volume rw - ext4 /dev/sda1 rw\n"
+	const defaultCommand = "-data-dir=image/data -config-dir=image/config -client=0.0.0.0 -server -bootstrap-expect=1"
+	for name, c := range map[string]struct{ mounts, configured, variable, flags, want string }{
+		"new":                  {root + data, "tmp/consul", "", "", "image/data"},
+		"default command":      {root + data, "tmp/consul", "", defaultCommand, "image/data"},
+		"with other files":     {root + data, "logs", "", "", "image/data"},
+		"with data":            {root + data, "used", "", "", "used"},
+		"on a volume":          {root + data + other, "volume/consul", "", "", "volume/consul"},
+		"no volume at all":     {root, "tmp/consul", "", "", "tmp/consul"},
+		"unknown mounts":       {"", "tmp/consul", "", "", "tmp/consul"},
+		"chosen by a flag":     {root + data, "tmp/consul", "", "-data-dir=tmp/flag", "tmp/flag"},
+		"chosen by a variable": {root + data, "tmp/consul", "tmp/variable", "", "tmp/variable"},
+	} {
+		host := testHost()
+		host.Mounts = func() []Mount { return parseMounts(strings.ReplaceAll(c.mounts, "HERE", realPath("."))) }
+		image := Image{Dir: "image", LocalConfig: `{"data_dir": "` + c.configured + `"}`, DataDir: c.variable, BindInterface: "eth0"}
+		s, warnings, err := image.Load(strings.Fields(c.flags), host)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		warned := strings.Contains(strings.Join(warnings, "\n"), "so the agent uses image/data")
+		if s.Paths.DataDir != c.want || warned != (c.want == "image/data") {
+			t.Errorf("%s: Load gives the data_dir %s and the warnings %q, want %s", name, s.Paths.DataDir, warnings, c.want)
+		}
 	}
 }

@@ -91,6 +91,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 	l.imageVariables(host)
 	l.takeFlags()
 	l.imageDataDir()
+	l.avoidVolatileDataDir(host)
 	if len(l.errs) > 0 {
 		return nil, nil, invalid(joinProblems(l.errs), len(l.errs) > l.passing)
 	}
