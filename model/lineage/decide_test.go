@@ -51,6 +51,8 @@ func TestDecide(t *testing.T) {
 	live, recovered := three.elected().writes(1), three.recovered("a")
 	drilled := three.elected().members("abcde").members("ade")
 	drilled.moved = "A"
+	grownCopy := one.elected().members("ade")
+	grownCopy.moved = "A"
 	unsized := one.elected().members("ab")
 	unsized.Marks = slices.Clone(unsized.Marks)
 	unsized.Marks[len(unsized.Marks)-1].Size = 0
@@ -96,8 +98,10 @@ func TestDecide(t *testing.T) {
 		"the same, the copy is off":    {held{drilled.heldBy("de"), three.writes(1).heldBy("abc")}, outcome{pause: "deabc"}},
 		"the same, with a new replica": {held{drilled.heldBy("de"), replicated.heldBy("abc")}, outcome{pause: "deabc"}},
 		"drill has replaced all":       {held{five.members("d").heldBy("d"), live.heldBy("abc")}, outcome{}},
-		"image of a replaced server":   {held{one.elected().heldBy("a"), five.members("bcd").heldBy("bc")}, outcome{yield: "a"}},
-		"image at a new address":       {held{one.elected().members("a").heldBy("A"), three.heldBy("bc")}, outcome{yield: "A"}},
+		"image of a replaced server":   {held{one.elected().heldBy("a"), five.members("bcd").heldBy("bc")}, outcome{pause: "a"}},
+		"image at a new address":       {held{one.elected().members("a").heldBy("A"), three.heldBy("bc")}, outcome{pause: "A"}},
+		"copy of the only one grew":    {held{one.elected().members("a").heldBy("a"), grownCopy.heldBy("de")}, outcome{pause: "a"}},
+		"the same, the copy has left":  {held{one.elected().members("a").heldBy("a"), grownCopy.members("de").heldBy("de")}, outcome{pause: "a"}},
 		"copy with new servers":        {held{regrown.heldBy("Ade"), live.heldBy("abc")}, outcome{pause: "Ade"}},
 		"lost server is recovered too": {held{three.recovered("c").heldBy("c"), regrown.heldBy("ade")}, outcome{pause: "c"}},
 		"two single recoveries":        {held{three.recovered("c").heldBy("c"), recovered.heldBy("a")}, outcome{pause: "ca"}},

@@ -54,14 +54,18 @@ func (l Lineage) changesAfter(index uint64) (grown, shrunk bool) {
 // differOnAddress reports whether two histories list one voter at different addresses. One history may then run on copies, even if
 // none of them answers beside its original.
 func differOnAddress(a, b Server) bool {
-	differ := slices.ContainsFunc(a.Voters, func(id string) bool { return a.listsElsewhere(Machine{id, b.Addresses[id]}) })
-	return differ && !isMovedImage(a, b) && !isMovedImage(b, a)
+	return slices.ContainsFunc(a.Voters, func(id string) bool { return a.listsElsewhere(Machine{id, b.Addresses[id]}) })
 }
 
-// isMovedImage reports whether s seems to be an early image of rival's first server that has booted at a new address.
-func isMovedImage(s, rival Server) bool {
-	since := s.Lineage.between(lastShared(s.Lineage, rival.Lineage), s.Lineage.Tip.Index)
-	return len(s.Voters) == 1 && outgrown(s, rival) && slices.ContainsFunc(since, func(m Mark) bool { return m.Voters != 0 })
+// isOutgrownAlone reports whether s has a single voter, and only its history is outgrown.
+func isOutgrownAlone(s, rival Server) bool {
+	return outnumbers(rival, s) && outgrown(s, rival) && !outgrown(rival, s)
+}
+
+// isUnlisted reports whether rival has outgrown and removed the only voter of s. Its history then no longer shows whether it began on
+// that machine or on a copy.
+func isUnlisted(s, rival Server) bool {
+	return isOutgrownAlone(s, rival) && !overlap(s.Voters, rival.Voters)
 }
 
 // listsElsewhere reports whether the raft configuration of s has m's ID as a voter at another address.

@@ -189,6 +189,42 @@ func TestCase19DrillOnAllCopies(t *testing.T) {
 	})
 }
 
+// TestCase21CopyOfOnlyServerGrows rehearses a move to new servers on a copy, which then leaves or is switched off.
+func TestCase21CopyOfOnlyServerGrows(t *testing.T) {
+	t.Parallel()
+	for name, leaves := range map[string]bool{"the copy leaves": true, "the copy is off": false} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, "a", func(s *site) {
+				s.clone("a")
+				s.down("a")
+				s.up("a")
+				s.write("a", "live")
+				s.add("d", 0)
+				s.add("e", 0)
+				mend := s.cut("Ade", "a")
+				s.up("Ade")
+				s.join("d", "A")
+				s.join("e", "A")
+				s.awaitVoters("Ade")
+				s.write("A", "drill")
+				if leaves {
+					s.Must(s.Leave(s.Nodes["A"]))
+				} else {
+					s.down("A")
+				}
+				s.write("d", "drill")
+				mend()
+				s.join("d", "a")
+				s.Consistently(time.Minute, "the sides meet", s.gaveWay(""), s.store("a", "live", "drill"))
+				s.Now("the report", s.stopped("a"), s.says("a", "another history", "consul operator raft give-way"))
+				s.Down("d", "e")
+				s.write("a", "later")
+				s.Now("the drill is off", s.gaveWay(""), s.store("a", "early live later", "drill"))
+			})
+		})
+	}
+}
+
 // TestCopiesOfAllServersWrite lets a cluster meet its copy. Neither pauses, because any copy could otherwise stop the cluster.
 func TestCopiesOfAllServersWrite(t *testing.T) {
 	withSite(t, "abc", func(s *site) {

@@ -39,7 +39,8 @@ func TestCase06EarlyImageBootsFirst(t *testing.T) {
 	})
 }
 
-func TestCase06ImageAtNewAddress(t *testing.T) {
+// TestCase21ImageAtNewAddress looks like the original of a copy that has grown, so the image waits for the command.
+func TestCase21ImageAtNewAddress(t *testing.T) {
 	withSite(t, "a", func(s *site) {
 		s.bootImageFirst("bc")
 		s.down("a")
@@ -47,6 +48,10 @@ func TestCase06ImageAtNewAddress(t *testing.T) {
 		s.up("a")
 		s.write("a", "doomed")
 		s.up("bc")
+		s.Eventually(lab.Recovery, "they meet", s.stopped("a"), s.says("a", "another history", "consul operator raft give-way"))
+		s.keepsWriting("b")
+		s.Consistently(30*time.Second, "nobody gives way", s.stopped("a"), s.gaveWay(""))
+		s.giveWay("a")
 		s.end("abc", "early kept", "doomed", "a")
 	})
 }
