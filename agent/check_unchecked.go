@@ -33,6 +33,11 @@ func (s *state) uncheckedOf(all []*catalog.Check) (ids []string) {
 // aliasesUnchecked reports whether an alias check is critical only because the local checks that it depends on have not run yet. It
 // returns false for other kinds of checks. mu must be held.
 func (s *state) aliasesUnchecked(id string, alias *checkEntry) bool {
+	return s.aliasesOnly(id, alias, func(e *checkEntry) bool { return e.unchecked })
+}
+
+// aliasesOnly reports whether an alias check depends on critical local checks, and all of them match. mu must be held.
+func (s *state) aliasesOnly(id string, alias *checkEntry, matches func(*checkEntry) bool) bool {
 	d := alias.def
 	if d == nil || d.Kind() != definition.AliasCheck || (d.AliasNode != "" && !strings.EqualFold(d.AliasNode, s.node.Name)) {
 		return false
@@ -42,7 +47,7 @@ func (s *state) aliasesUnchecked(id string, alias *checkEntry) bool {
 		if other == id || e.check.Status != catalog.Critical || !inAlias(e.check, d.AliasService) || !s.counts(e) {
 			continue
 		}
-		if !e.unchecked {
+		if !matches(e) {
 			return false
 		}
 		found = true
@@ -64,8 +69,8 @@ func (l *Local) Synced() bool {
 	return s.nodeSynced
 }
 
-// resendDelay is how long the agent waits after ReportUnsynced before it resends its checks. The leader needs this time to mark the
-// checks critical first.
+// resendDelay is how long the agent waits after a report over gossip before it resends its checks. The leader needs this time to mark
+// the checks critical first.
 const resendDelay = 2 * time.Second
 
 // ReportUnsynced reports whether the agent is still out of sync. The leader asks for this report when its wait for Synced times
@@ -74,13 +79,18 @@ func (l *Local) ReportUnsynced() bool {
 	if l.Synced() {
 		return false
 	}
-	due := time.Now().Add(resendDelay)
-	l.syncer.resendAt.Store(&due)
-	l.syncer.changed()
+	l.syncer.planResend()
 	return true
 }
 
-// resendChecks marks all checks as out of sync if the resend that ReportUnsynced scheduled is due. It reports whether the resend
+// planResend makes the first pass after resendDelay compare with the catalog, and send the checks that differ.
+func (s *Syncer) planResend() {
+	due := time.Now().Add(resendDelay)
+	s.resendAt.Store(&due)
+	s.changed()
+}
+
+// resendChecks marks all checks as out of sync if the resend that planResend scheduled is due. It reports whether the resend
 // was due.
 func (s *Syncer) resendChecks() bool {
 	due := s.resendAt.Load()

@@ -118,6 +118,8 @@ type checkEntry struct {
 	// Whether a critical status is a real failure.
 	unchecked bool // the agent started without a recent saved result, and the check has not run since
 	graced    bool // the servers may still record the check as not yet run
+	// heartbeatDenied is when the agent last denied a heartbeat because no server could check its token.
+	heartbeatDenied time.Time
 
 	// Whether the next output is the first.
 	ran    bool // the check has had a result since it was registered

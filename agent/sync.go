@@ -32,7 +32,7 @@ type Syncer struct {
 	// blocked is the set of ACL denials already logged. It is accessed only by the run goroutine.
 	blocked map[string]bool
 	watch   defaultsWatch
-	// resendAt is when all checks must be sent again. It is nil until Local.ReportUnsynced schedules a resend.
+	// resendAt is when all checks must be sent again. It is nil until planResend schedules a resend.
 	resendAt atomic.Pointer[time.Time]
 	// nameTaken is set while another node has this agent's name. nameLogged is when the conflict was last logged; only the run
 	// goroutine accesses it.

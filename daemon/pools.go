@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/configs"
 	"consul.internal/federation/pools"
+	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 	"consul.internal/wan"
 )
@@ -32,6 +33,7 @@ func (d *Daemon) newPools() *pools.Pools {
 		},
 		Followed:    d.views.followed.Names,
 		Unsynced:    func() bool { return d.present.Load() && d.local.ReportUnsynced() },
+		Health:      d.reportHealth,
 		Sync:        func() { d.local.SyncSoon() },
 		AddressLost: d.addressLost,
 		MayBeCopy:   d.mayBeCopy,
@@ -52,6 +54,14 @@ func (d *Daemon) newPools() *pools.Pools {
 		deps.Trusts = func(server string) bool { return k.State().Ledger.TrustsServer(k.State().Self.Site, server) }
 	}
 	return pools.New(cfg, deps)
+}
+
+// reportHealth answers the leader's question over gossip. An agent that is starting or leaving does not know its services.
+func (d *Daemon) reportHealth(services []catalog.ServiceHash) []catalog.LocalHealth {
+	if !d.present.Load() {
+		return nil
+	}
+	return d.local.ReportHealth(services)
 }
 
 // ownServices returns the names and tags of this agent's services.

@@ -23,8 +23,8 @@ func (p *Pool) FindOtherKeys(ctx context.Context, names []string) []string {
 	for _, name := range names {
 		replied[name] = new(atomic.Bool)
 	}
-	seq, forget := p.prober.onResult(func(from string) {
-		if flag := replied[from]; flag != nil {
+	seq, forget := p.prober.onResult(func(m probeMessage) {
+		if flag := replied[m.From]; flag != nil {
 			flag.Store(true)
 		}
 	})

@@ -58,7 +58,7 @@ type messageFilter struct {
 func (f *messageFilter) NotifyMsg(buf []byte) {
 	switch {
 	case len(buf) == 0, f.managed && mayBeKeyQuery(buf):
-	case buf[0] == msgSync, buf[0] == msgKeys, buf[0] == msgStays:
+	case buf[0] == msgSync, buf[0] == msgKeys, buf[0] == msgStays, buf[0] == msgHealth:
 		f.prober.receive(buf)
 	case buf[0] >= msgReport && buf[0] <= msgAsk:
 		f.members.pace.messagePending() // a member may be suspected

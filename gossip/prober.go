@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
 	"go.uber.org/zap"
 )
 
@@ -21,11 +22,12 @@ const (
 	msgSync   = 0xE4 // request to call Deps.Sync
 	msgKeys   = 0xE5 // request to send From a msgResult with Seq, if Keys is not the digest of the ManagedKeys
 	msgStays  = 0xE6 // request to send From a msgResult with Seq, if the receiver is Node and has not left
+	msgHealth = 0xE7 // request to send From a msgResult with Seq and the Health of Services, if the receiver is Node with NodeID
 )
 
 const (
-	// maxProbeMessage is the maximum size of a message: two names of 128 characters and a number.
-	maxProbeMessage = 512
+	// maxProbeMessage is the maximum size of a message: two names of 128 characters, a node ID and healthPage numbers.
+	maxProbeMessage = 1024
 	// probePause is the interval between probes of a suspected member. Many probes are sent so
 	// that packet loss does not make a live member look dead: with 30 % loss each way, the chance
 	// of losing twenty in a row is one in a million.
@@ -66,6 +68,7 @@ type prober struct {
 	log             *zap.Logger
 	receivesReports bool // whether this member receives reports
 	unsynced        func() bool
+	health          func([]catalog.ServiceHash) []catalog.LocalHealth
 	resync          func()
 	hasLeft         func() bool
 	keys            *ManagedKeys // nil unless the agent is enrolled
@@ -77,14 +80,14 @@ type prober struct {
 	helping  chan struct{}
 
 	mu      sync.Mutex
-	waiting map[uint64]func(from string) // by sequence number; called for each msgResult
+	waiting map[uint64]func(probeMessage) // by sequence number; called for each msgResult
 }
 
 func newProber(cfg Config, g *memberFilter, deps Deps, hasLeft func() bool) *prober {
 	return &prober{
 		name: cfg.Name, filter: g, network: deps.Network, log: deps.Logger, unsynced: deps.Unsynced, resync: deps.Sync, keys: cfg.Encryption.Managed,
-		suspects: make(chan string, maxSuspects), helping: make(chan struct{}, maxHelping), waiting: map[uint64]func(string){},
-		hasLeft: hasLeft,
+		suspects: make(chan string, maxSuspects), helping: make(chan struct{}, maxHelping), waiting: map[uint64]func(probeMessage){},
+		hasLeft: hasLeft, health: deps.Health,
 	}
 }
 
@@ -254,7 +257,7 @@ func (p *prober) connect(ctx context.Context, at netip.AddrPort, answered chan<-
 // await registers a new sequence number for indirect probes. Until forget is called, a helper's
 // result with that number is signaled on the channel.
 func (p *prober) await(answered chan<- time.Duration) (seq uint64, forget func()) {
-	return p.onResult(func(string) {
+	return p.onResult(func(probeMessage) {
 		select {
 		case answered <- 0:
 		default:
@@ -263,7 +266,7 @@ func (p *prober) await(answered chan<- time.Duration) (seq uint64, forget func()
 }
 
 // onResult registers a new sequence number, and calls report for each result with it until forget is called. report must not block.
-func (p *prober) onResult(report func(from string)) (seq uint64, forget func()) {
+func (p *prober) onResult(report func(probeMessage)) (seq uint64, forget func()) {
 	seq = rand.Uint64() // hard to guess, so that others cannot forge a result
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -280,6 +283,10 @@ type probeMessage struct {
 	From string
 	Seq  uint64
 	Keys []byte `codec:",omitempty"`
+
+	NodeID   string                `codec:",omitempty"`
+	Services []catalog.ServiceHash `codec:",omitempty"`
+	Health   []catalog.LocalHealth `codec:",omitempty"`
 }
 
 func (p *prober) sendMessage(to peer, kind byte, m probeMessage) {
@@ -343,6 +350,8 @@ func (p *prober) receive(buf []byte) {
 		if back, member := p.filter.where(m.From); member && m.Node == p.name && !p.hasLeft() {
 			p.sendMessage(peer{m.From, back}, msgResult, probeMessage{Seq: m.Seq})
 		}
+	case msgHealth:
+		p.answerHealth(m)
 	case msgSync:
 		if _, member := p.filter.where(m.From); member && p.resync != nil {
 			p.resync()
@@ -356,7 +365,7 @@ func (p *prober) receive(buf []byte) {
 		report := p.waiting[m.Seq]
 		p.mu.Unlock()
 		if report != nil {
-			report(m.From)
+			report(m)
 		}
 	}
 }

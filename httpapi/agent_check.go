@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 
+	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
@@ -57,11 +58,7 @@ func (s agentAPI) checkDeregister(_ http.ResponseWriter, r *http.Request) (any, 
 // checkTTL returns the handler for /v1/agent/check/{pass,warn,fail}, which sets the given status.
 func (s agentAPI) checkTTL(status catalog.Status) edge.Handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		id := r.PathValue("item")
-		if err := s.guard().needCheckWrite(r, id); err != nil {
-			return nil, err
-		}
-		return nil, remoteError(s.deps.Local.Heartbeat(r.Context(), id, status, edge.Parameter(r, "note"), edge.OwnToken(r)))
+		return nil, s.heartbeat(r, status, edge.Parameter(r, "note"))
 	}
 }
 
@@ -70,9 +67,16 @@ func (s agentAPI) checkUpdate(_ http.ResponseWriter, r *http.Request) (any, erro
 	if err != nil {
 		return nil, edge.DecodeFailed(err)
 	}
+	return nil, s.heartbeat(r, update.Status, update.Output)
+}
+
+func (s agentAPI) heartbeat(r *http.Request, status catalog.Status, output string) error {
 	id := r.PathValue("item")
 	if err := s.guard().needCheckWrite(r, id); err != nil {
-		return nil, err
+		if acl.DeniedByDownPolicy(err) && status != catalog.Critical {
+			s.deps.Local.NoteDeniedHeartbeat(id)
+		}
+		return err
 	}
-	return nil, remoteError(s.deps.Local.Heartbeat(r.Context(), id, update.Status, update.Output, edge.OwnToken(r)))
+	return remoteError(s.deps.Local.Heartbeat(r.Context(), id, status, output, edge.OwnToken(r)))
 }

@@ -140,7 +140,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} in {{ $labels.datacenter }} is alive, but connected to no server"
-          description: "Its instances stay in DNS whatever its checks say. Run `consul doctor` there: the server port is blocked, or a certificate has expired."
+          description: "It cannot register services or follow the catalog. Run `consul doctor` there: the server port is blocked, or a certificate has expired."
       - alert: ConsulSetupFails
         expr: consul_setup_fault == 1
         for: 5m

@@ -101,7 +101,7 @@ func (r DisconnectedReply) Conditions() (l condition.List) {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	l.Add(condition.AgentsDisconnected,
-		"these live agents are not connected to any server, so their instances stay in DNS whatever their checks say: %s",
+		"these live agents are not connected to any server, so they cannot register services or follow the catalog: %s",
 		strings.Join(names, ", "))
 	return l
 }

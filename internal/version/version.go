@@ -80,3 +80,9 @@ func IsBeforeRelease7(version string) bool {
 func IsRelease8OrLater(version string) bool {
 	return version != "" && !IsBeforeRelease7(version) && !strings.Contains(version, "+0.7.")
 }
+
+// IsRelease9OrLater reports whether a Version or Build string is known, and belongs to release 0.9.0 or a later one.
+// Delete this when 0.8.0 is no longer supported.
+func IsRelease9OrLater(version string) bool {
+	return IsRelease8OrLater(version) && !strings.Contains(version, "+0.8.")
+}

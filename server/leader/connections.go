@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -30,8 +31,8 @@ const (
 	departureWindow, departureChecks = time.Minute, 4
 )
 
-// Connections finds the client agents that are alive in the gossip pool but not connected to any server. Their instances stay in
-// DNS with the last reported status. Each round of polling costs one call per server.
+// Connections finds the client agents that are alive in the gossip pool but not connected to any server. Each round of polling
+// costs one call per server. It then asks those agents which of their services have failed; see marks.go.
 type Connections struct {
 	// Caller performs operations on this server.
 	Caller rpc.Caller
@@ -41,7 +42,9 @@ type Connections struct {
 	Servers func() map[string]rpc.Caller
 	// CheckDeparture is Reconciler.CheckDeparture. An agent that has lost its data directory never calls on its former pool.
 	CheckDeparture func(name string)
-	Log            *zap.Logger
+	// AskHealth asks a member over gossip, and returns a value for each service; see gossip.Pool.AskHealth.
+	AskHealth func(ctx context.Context, m Member, services []catalog.ServiceHash) []catalog.LocalHealth
+	Log       *zap.Logger
 
 	found atomic.Pointer[[]rpc.DisconnectedAgent]
 }
@@ -58,8 +61,12 @@ func (c *Connections) Disconnected() []rpc.DisconnectedAgent {
 // Run looks for disconnected agents until ctx is done. A new leader restarts all timers, so that agents have time to reconnect.
 func (c *Connections) Run(ctx context.Context) {
 	defer c.found.Store(nil)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	rounds := make(chan struct{}, 1)
+	wg.Go(func() { c.keepMarks(ctx, rounds) })
 	var missing map[string]time.Time // when each agent was first found disconnected, by name
-	for blind := 0; sleep.For(ctx, connectionsEvery); {
+	for blind := 0; sleep.For(ctx, connectionsEvery); notify.Signal(rounds) {
 		members := c.Members()
 		clients := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Server != nil || m.Status != Alive || m.Refused })
 		unseen, complete := c.unseen(ctx, clients)
@@ -148,7 +155,7 @@ func (c *Connections) publish(found []rpc.DisconnectedAgent) {
 	c.found.Store(&found)
 	for _, a := range found {
 		if _, known := slices.BinarySearchFunc(before, a, byName); !known {
-			c.Log.Warn("a live agent is connected to no server, so its instances stay in DNS whatever its checks say. "+
+			c.Log.Warn("a live agent is connected to no server, so it cannot register services or follow the catalog. "+
 				"Allow TCP from it to the servers' port, and check its certificate; \"consul doctor\" lists all such agents",
 				zap.String("member", a.Node), zap.String("address", a.Address), zap.Int("agents", len(found)))
 			return

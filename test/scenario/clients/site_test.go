@@ -62,7 +62,7 @@ func (s *site) enrol(f *lab.Fleet, clients []string) {
 	s.Sites = &lab.Sites{Cluster: f.Cluster, Token: f.Root}
 	for _, key := range s.servers[1:] {
 		f.Enrol(key, trust.Server, "fra")
-		s.send(key, "PUT /v1/agent/service/maintenance/web?enable=true")
+		s.send(key, "PUT /v1/agent/service/maintenance/web?enable=true") // only client agents offer web
 	}
 	for _, key := range clients {
 		f.Enrol(key, trust.Client, "fra")

@@ -1,0 +1,28 @@
+package catalog
+
+import "hash/fnv"
+
+// LocalHealth is what an agent knows about one of its services, or about its node as a whole. The leader asks for it over gossip
+// while the agent reaches no server. The values travel between releases, so they never change.
+type LocalHealth uint8
+
+const (
+	LocalUnknown     LocalHealth = iota // no check has failed, but one has no result yet
+	LocalHealthy                        // no check is critical
+	LocalFailed                         // a check has failed
+	LocalMaintenance                    // it is in maintenance
+	LocalGone                           // the agent does not have the service
+)
+
+// IsOut reports whether DNS must leave out the instances that h concerns.
+func (h LocalHealth) IsOut() bool { return h == LocalFailed || h == LocalMaintenance || h == LocalGone }
+
+// ServiceHash stands for a service ID in a gossip packet, which has room neither for long IDs nor for many.
+type ServiceHash uint64
+
+// HashService returns the hash of a service ID, ignoring case as the catalog does. The empty ID stands for the node.
+func HashService(id string) ServiceHash {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(Fold(id))) // a hash returns no error
+	return ServiceHash(h.Sum64())
+}
