@@ -100,6 +100,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 		l.warn(l.where["acl.enabled"], ACLsStayOff)
 	}
 	l.warnOverridden()
+	inherited := l.inherit()
 	found := &findings{where: l.where, checkOnly: in.CheckOnly, warnings: l.warnings}
 	r := &resolver{
 		findings: found, f: &l.merged, host: host, dev: in.Dev, sources: in.paths(), moveTo: to,
@@ -107,6 +108,7 @@ func (l *loader) resolve(host Host, to *destination) (*Settings, []string, error
 	}
 	s := r.settings()
 	s.input, s.texts, s.certificates = in, l.texts, s.sumCertificates()
+	s.inherited, s.Raft.MarkUnused = inherited, inherited.founds
 	if err := r.err(); err != nil {
 		return nil, nil, invalid(err, len(r.errs) > r.passing)
 	}

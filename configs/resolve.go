@@ -140,8 +140,7 @@ func (r *resolver) server() Server {
 	case expect == 1:
 		if len(f.RetryJoin) > 0 { // a single server needs no warning
 			r.warnf("bootstrap_expect", "bootstrap_expect = 1 is the same as bootstrap = true: this server starts a cluster of its own; "+
-				"if retry_join names other servers, set bootstrap_expect to the number of servers. "+
-				"For a client agent, remove the lines server = true and bootstrap_expect = 1, which the packaged agent.hcl contains")
+				"if retry_join names other servers, set bootstrap_expect to the number of servers")
 		}
 		s.Bootstrap, s.BootstrapExpect = true, 0
 	case expect == 2:

@@ -64,6 +64,7 @@ type Settings struct {
 	where     hclconf.Positions // source position of each key, used by Place
 	input     *Input            // input and texts are the original sources, which MovedTo resolves again
 	texts     []sourceText
+	inherited inheritance
 }
 
 // Place prefixes each error in err that is about a configuration key (see fault.KeyError) with the

@@ -15,7 +15,7 @@ import (
 func Check(s *configs.Settings) error {
 	const id = "00000000-0000-4000-8000-000000000000" // placeholder: the node ID may not exist yet
 	agent := agentConfig(s, id)
-	errs := []error{checkPools(s, id), agent.Validate(), checkDNSCertificate(s), wireConfig(s).Validate()}
+	errs := []error{checkRole(s), checkPools(s, id), agent.Validate(), checkDNSCertificate(s), wireConfig(s).Validate()}
 	if s.Server.Enabled {
 		raft := s.Raft
 		raft.NodeID = id

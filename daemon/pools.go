@@ -38,10 +38,13 @@ func (d *Daemon) newPools() *pools.Pools {
 		AddressLost: d.addressLost,
 		MayBeCopy:   d.mayBeCopy,
 		FlushDNS:    d.flushDNS,
-		ServersSet:  func() { d.leaves.RetryAgent() },
-		NewServer:   func() { d.local.SyncNow() },
-		GaveUp:      d.finish,
-		DialGossip:  func(ctx context.Context, addr string) (net.Conn, error) { return d.mux.DialGossip(ctx, addr) },
+		ServersSet: func() {
+			d.leaves.RetryAgent()
+			d.noteOtherMembers()
+		},
+		NewServer:  func() { d.local.SyncNow() },
+		GaveUp:     d.finish,
+		DialGossip: func(ctx context.Context, addr string) (net.Conn, error) { return d.mux.DialGossip(ctx, addr) },
 	}
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon

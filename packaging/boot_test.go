@@ -42,9 +42,10 @@ func TestBooted(t *testing.T) {
 	})
 }
 
-// TestUpgrade upgrades a running server from the package of the former release, and then enrols it.
+// TestUpgrade upgrades a running server from the package of the former release, with the unedited file and with an edited one,
+// and then enrols it.
 func TestUpgrade(t *testing.T) {
-	boot(t, *upgradeDir, *former, upgradeProbe, []string{"booted", "filled", "upgraded", "enrolled"})
+	boot(t, *upgradeDir, *former, upgradeProbe, []string{"booted", "filled", "unedited", "upgraded", "enrolled"})
 }
 
 // boot boots a root with the package first and the newer one, runs script there, and compares the steps that it has passed.

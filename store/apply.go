@@ -73,6 +73,9 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 	if !s.IsLeader() {
 		return nil, 0, s.notLeader()
 	}
+	if err := s.noteWrite(t, body); err != nil {
+		return nil, 0, err
+	}
 	var now int64
 	if t.ChangesHealth() && s.state.UsesWarmup() {
 		now = time.Now().UnixMilli()

@@ -121,6 +121,9 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	case <-ctx.Done():
 		return fault.Newf(fault.Unavailable, "nothing was restored, because another restore is under way: %w", context.Cause(ctx))
 	}
+	if err := s.NoteUse(); err != nil {
+		return err
+	}
 	if err = s.replaceState(ctx, fresh, index, s.state.ZoneMarks()); err != nil {
 		s.withdrawRestore(ctx)
 	}

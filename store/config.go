@@ -20,6 +20,8 @@ type Config struct {
 	DataDir string
 	// Bootstrap lets this server start a new cluster by itself.
 	Bootstrap bool
+	// MarkUnused marks the data of that cluster until somebody uses them; see unused.go.
+	MarkUnused bool
 	// Expect is the number of servers that bootstrap the cluster together (bootstrap_expect). If it
 	// is 0 and Bootstrap is false, this server waits for a leader to add it.
 	Expect int

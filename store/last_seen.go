@@ -22,7 +22,9 @@ type lastSeenRecord struct {
 // times longer.
 const lastSeenInterval = time.Hour
 
-func (s *Store) lastSeenPath() string { return filepath.Join(s.cfg.DataDir, "server_metadata.json") }
+const lastSeenFile = "server_metadata.json"
+
+func (s *Store) lastSeenPath() string { return filepath.Join(s.cfg.DataDir, lastSeenFile) }
 
 // downtime returns the time since lastSeen, or 0 if the record is missing or unusable.
 func (s *Store) downtime() time.Duration {

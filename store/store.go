@@ -100,6 +100,7 @@ type Store struct {
 	transfers    transfers
 	bootstrapper *Bootstrapper
 	survivors    survivors
+	unused       unusedMark
 	autopilot    *Autopilot
 	comparer     *checkpoint.Comparer
 
@@ -317,6 +318,9 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 	}
 	if s.cfg.Expect > 1 {
 		s.bootstrapper.seed.Store(archive)
+	}
+	if err := s.openUnusedMark(known.last == 0, archive != nil); err != nil {
+		return err
 	}
 	traced := f
 	traced.logs = tracedLog{f.logs, &s.lineage} // a bootstrap writes the first entry

@@ -46,11 +46,11 @@ func TestValidateFindsWhatStopsTheAgent(t *testing.T) {
 func TestClientFileBesidePackagedConfiguration(t *testing.T) {
 	dir := t.TempDir()
 	harness.Must(t, os.CopyFS(dir, os.DirFS("../../configs/samples/consul.d")))
-	harness.Write(t, filepath.Join(dir, "client.hcl"), `retry_join = ["127.0.0.2"]`)
+	harness.Write(t, filepath.Join(dir, "client.hcl"), `retry_join = ["127.0.0.2"] data_dir = "`+t.TempDir()+`"`)
 	code, _, errs := execute(t, "validate", dir)
-	for _, want := range []string{filepath.Join(dir, "agent.hcl") + ":", "remove the lines server = true and bootstrap_expect = 1"} {
-		if code != 0 || !strings.Contains(errs, want) {
-			t.Errorf("validate: exit %d, %q; want 0 and a warning with %q", code, errs, want)
+	for _, want := range []string{filepath.Join(dir, "client.hcl") + ":", filepath.Join(dir, "agent.hcl"), "set server = false"} {
+		if code != 1 || !strings.Contains(errs, want) {
+			t.Errorf("validate: exit %d, %q; want 1 and an error with %q", code, errs, want)
 		}
 	}
 }

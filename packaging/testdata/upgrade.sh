@@ -11,10 +11,15 @@ has_data() {
 	consul operator wait-healthy
 	[ "$(consul kv get app/color) $(ask web.service.consul) $(ask printer.corp.example)" = "green 10.0.0.7 10.0.0.40" ]
 }
+is_the_server() {
+	[ "$(cat /var/lib/consul/node-id)" = "$id" ]
+	consul operator raft list-peers | grep -E "$id +127.0.0.1:8300 +leader"
+	[ -z "$(find /var/lib/consul -name 'former-*')" ]
+}
+restarts() { journalctl --sync && journalctl -u consul | grep -c 'Stopping for a restart'; }
 echo "127.0.0.1 localhost" >/etc/hosts # debootstrap writes none
 step booted
 dpkg -i /older.deb
-echo '# the operator was here' >>/etc/consul.d/agent.hcl
 systemctl enable --now consul
 consul operator wait-healthy
 consul kv put app/color green
@@ -23,8 +28,37 @@ consul dns zone create corp.example
 consul dns record set printer.corp.example A 10.0.0.40
 has_data
 former=$(running)
+id=$(cat /var/lib/consul/node-id)
 step filled
-apt-get install -y -o Dpkg::Options::=--force-confold /newer.deb
+# The file is unedited, so the package may replace it.
+apt-get install -y /newer.deb
+[ "$(running)" != "$former" ]
+has_data
+is_the_server
+[ "$(systemctl show --property=OOMPolicy --value consul)" = continue ]
+# These files would refuse a new machine, or set its data aside.
+for text in 'retry_join = ["127.0.0.1"]' 'bootstrap_expect = 3'; do
+	install -m 0644 /dev/stdin /etc/consul.d/local.hcl <<<"$text"
+	systemctl restart consul
+	has_data
+	is_the_server
+done
+rm /etc/consul.d/local.hcl
+step unedited
+# The second upgrade has an edited file, and a systemd that behaves as before version 244.
+dpkg -i /older.deb
+[ "$(running)" = "$former" ]
+echo '# the operator was here' >>/etc/consul.d/agent.hcl
+install -D -m 0644 /dev/stdin /run/systemd/system/consul.service.d/old.conf <<<$'[Service]\nRestartKillSignal=SIGTERM'
+install /dev/stdin /usr/local/bin/systemctl <<'END'
+#!/bin/sh
+case "$*" in *RestartKillSignal*) ;; *) exec /bin/systemctl "$@" ;; esac
+END
+before=$(restarts)
+dpkg -i --force-confold /newer.deb
+[ "$(restarts)" = $((before + 1)) ]
+rm -r /usr/local/bin/systemctl /run/systemd/system/consul.service.d
+systemctl daemon-reload
 [ "$(running)" != "$former" ]
 grep -q 'the operator was here' /etc/consul.d/agent.hcl
 has_data

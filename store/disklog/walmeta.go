@@ -178,7 +178,9 @@ func RemoveLeftovers(dir string) error {
 		return err
 	}
 	for _, e := range entries {
-		if name := e.Name(); (strings.HasPrefix(name, ".") && strings.Contains(name, ".tmp-")) || strings.HasSuffix(name, tmpSuffix) {
+		name := e.Name()
+		temporary := (strings.HasPrefix(name, ".") && strings.Contains(name, ".tmp-")) || strings.HasSuffix(name, tmpSuffix)
+		if temporary && name != UnusedFile {
 			if err := durable.Remove(filepath.Join(dir, name)); err != nil {
 				return err
 			}
@@ -189,3 +191,6 @@ func RemoveLeftovers(dir string) error {
 
 // tmpSuffix marks files that are still being written.
 const tmpSuffix = ".tmp"
+
+// UnusedFile marks data that nobody has used. Release 0.8.0 would not remove the mark at a write, so the suffix makes it do so at its start.
+const UnusedFile = "unused" + tmpSuffix
