@@ -40,9 +40,9 @@ func TestCrashWhileSettingAside(t *testing.T) {
 	})
 }
 
-// TestTriedKeyIsSetAside checks that the keyring of the first start does not take precedence over the cluster's key.
+// TestTriedKeyIsSetAside checks that the keyring of the first start does not keep a server from a cluster without that key.
 func TestTriedKeyIsSetAside(t *testing.T) {
-	runSite(t, true, func(s *site) {
+	runSite(t, false, func(s *site) {
 		s.write("a", "key.hcl", `encrypt = "YWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWE="`)
 		s.try("a", func() {})
 		s.Must(os.Remove(filepath.Join(s.configDir("a"), "key.hcl")))
