@@ -40,7 +40,7 @@ is_the_server
 for text in 'retry_join = ["127.0.0.1"]' 'bootstrap_expect = 3'; do
 	install -m 0644 /dev/stdin /etc/consul.d/local.hcl <<<"$text"
 	systemctl restart consul
-	has_data
+	timeout 60 sh -c 'until consul kv get app/color | grep -x green; do sleep 0.2; done' # one of three servers is not healthy
 	is_the_server
 done
 rm /etc/consul.d/local.hcl
