@@ -125,7 +125,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) (err error) {
 	deps := view.MirrorDeps{
 		Source: d.router, Budget: role.NewBudget(), Logger: d.log.Named("views"), Members: d.pools.Size,
 		Full: v.fullBudget(d), Refused: d.dnsRefused(), Replaced: func() { d.local.SyncNow() }, Clock: d.opts.Clock,
-		LostToken: d.tokens.LostDNS, ZonesPending: d.zonesPending,
+		LostToken: d.tokens.LostDNS, ZonesPending: d.zonesPending, Node: d.settings.Node.Name,
 	}
 	if v.saved != nil {
 		deps.Saved = v.saved

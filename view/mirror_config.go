@@ -84,6 +84,8 @@ type MirrorDeps struct {
 	// Replaced is called when the servers have been replaced by a new cluster or have restored a
 	// snapshot. It must not block or call into the mirror. It is nil for a remote datacenter.
 	Replaced func()
+	// Node is a client agent's node name, in its mirror of the local datacenter; see returnWait.
+	Node string
 	// Own is a client agent's mirror of the local datacenter, whose servers relay the remote datacenter's names. Own is nil for the
 	// local mirror itself, and on a server.
 	Own *Mirror

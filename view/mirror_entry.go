@@ -36,7 +36,7 @@ type entry struct {
 	changed  chan struct{} // closed by the next event; nil if nothing waits for it
 	failed   error         // error returned to waiting lookups once the entry is removed
 	// actual is the version to which the server's next changes apply. It is set while lookups get a different value, which comes
-	// from a former cluster or from the full copy.
+	// from a former cluster, from the full copy, or from before the outage of the agent's node.
 	actual *value
 	parts  *Event   // received parts of a large event
 	weight int      // estimated size of parts in bytes

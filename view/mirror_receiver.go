@@ -38,6 +38,8 @@ type receiver struct {
 	distance   *distance
 	confirm    *confirmer
 
+	returning returnWait
+
 	sessions, events, dropped uint64 // for MirrorStats
 	unservedLog               logx.Throttle
 }
@@ -49,6 +51,7 @@ func (r *receiver) attach(peer Peer) *serverSession {
 	defer r.mu.Unlock()
 	r.sessions++
 	session := r.upstream.activate(peer)
+	r.returning.begin()
 	r.judge.noteSession(peer.Trip.Slack())
 	r.downstream.newSession()
 	if e := r.zones.list.Load(); e != nil && e.value.Load() == nil {

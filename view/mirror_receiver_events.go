@@ -34,6 +34,9 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		if r.doubts(session) {
 			notify.Signal(session.doubt)
 		}
+		if !r.returning.isOpen() {
+			return r.endReturnWait(), nil
+		}
 		return nil, nil
 	}
 	if e.Seq != 0 && e.Seq == r.full.seq {
@@ -44,7 +47,7 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		en = r.index.entry
 	}
 	if r.reach.answers(e) {
-		return nil, r.reach.handle(r.upstream, e)
+		return r.endReturnWait(), r.reach.handle(r.upstream, e) // the caller of WaitIndex must see its change
 	}
 	if en == nil {
 		return nil, nil
@@ -117,6 +120,9 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		en.actual = now
 		r.kept.keep(en)
 		return r.zones.listNew(en), nil
+	}
+	if r.awaitsReturn(en, old, now) {
+		return nil, nil
 	}
 	en.actual = nil
 	if en == r.zones.list.Load() {
