@@ -211,6 +211,9 @@ type Deps struct {
 	HasLeader func() bool
 	// Node returns this node's entry in the agent's view of the catalog, or nil. The bool reports whether the view is current.
 	Node func(context.Context) (*catalog.Node, bool)
+	// IDHolder returns the name of another running agent that has this agent's node ID, or "". suspect is an address at which such an
+	// agent may run; it may be invalid.
+	IDHolder func(ctx context.Context, suspect netip.Addr) string
 	// Shown waits until this agent's DNS answers reflect all changes up to the given raft index.
 	Shown     func(ctx context.Context, index uint64) error
 	CheckTLS  checks.TLSFunc  // TLS settings for checks; nil without enable_agent_tls_for_checks

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -404,6 +405,7 @@ func withStubs(d Deps) Deps {
 		Reachable:   func(context.Context) bool { return true },
 		HasLeader:   func() bool { return false },
 		Node:        func(context.Context) (*catalog.Node, bool) { return nil, false },
+		IDHolder:    func(context.Context, netip.Addr) string { return "" },
 		Shown:       func(context.Context, uint64) error { return nil },
 	})
 }

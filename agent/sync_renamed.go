@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"net/netip"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
@@ -14,7 +15,10 @@ import (
 // for this agent's node. If the agent's token may not write both names, the leader moves the node instead.
 func (s *Syncer) takeOverFormerName(ctx context.Context, read *rpc.NodeRequest) (*rpc.NodeReply, error) {
 	former, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, &rpc.NodeRequest{Node: s.cfg.NodeID, ReadOptions: read.ReadOptions})
-	if err != nil || former.Node == nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkNotCopy(ctx, former.Node); err != nil || former.Node == nil {
 		return former, err
 	}
 	if !catalog.EqualFold(former.Node.Name, s.cfg.NodeName) {
@@ -28,4 +32,17 @@ func (s *Syncer) takeOverFormerName(ctx context.Context, read *rpc.NodeRequest) 
 		}
 	}
 	return rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, read)
+}
+
+// checkNotCopy returns an error if a running agent with another name has this agent's node ID. A registration would take that agent's
+// node away. former is the node that has the ID in the catalog; it is nil if there is none, or if the token may not read it.
+func (s *Syncer) checkNotCopy(ctx context.Context, former *catalog.Node) error {
+	var suspect netip.Addr
+	if former != nil {
+		suspect, _ = netip.ParseAddr(former.Address) // an agent's node has an IP address
+	}
+	if holder := s.deps.IDHolder(ctx, suspect); holder != "" {
+		return fault.Newf(fault.Conflict, "the running agent %q has this agent's node ID %s", holder, s.cfg.NodeID)
+	}
+	return nil
 }

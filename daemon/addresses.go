@@ -32,8 +32,8 @@ const (
 	lookWarning = time.Hour
 )
 
-// Move is the error with which a client agent stops in order to restart at a new address. The caller must close the old Daemon,
-// then create a new Daemon from Move.Settings with Options.Move set.
+// Move is the error with which a client agent stops in order to restart at a new address, or with a new node ID. The caller must
+// close the old Daemon, then create a new Daemon from Move.Settings with Options.Move set.
 type Move struct {
 	Settings *configs.Settings
 	tokens   *tokens.Store
@@ -176,24 +176,12 @@ func (w *addressWatcher) tryMove(ctx context.Context, lost []netip.Addr) (moved 
 	return false
 }
 
-// move stops the agent with a Move error, so that it restarts at the given addresses. It refuses if the restarted agent would fail
-// to start, or if the restart would change other settings too.
+// move stops the agent with a Move error, so that it restarts at the given addresses.
 func (d *Daemon) move(ctx context.Context, to configs.Addresses) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	latest := d.latest.Load()
-	if keys := d.changes(latest, latest).NeedRestart; len(keys) > 0 {
-		return fmt.Errorf("a move would also apply %s, which a reload has left for the next restart", strings.Join(keys, ", "))
-	}
-	if !d.present.Load() {
-		return errors.New("the agent is leaving")
-	}
-	next, err := latest.MovedTo(d.opts.Host, d.settings.Node.Name, to)
+	next, err := d.settingsAfterMove(to)
 	if err != nil {
-		return err
-	}
-	_, err = tlsx.New(tlsConfig(next))
-	if err = errors.Join(err, Check(next)); err != nil {
 		return err
 	}
 	d.log.Info("moving to another address; the agent restarts within this process",
@@ -202,9 +190,32 @@ func (d *Daemon) move(ctx context.Context, to configs.Addresses) error {
 	if !d.addressLost() {
 		d.AnnounceRestart(ctx) // only a tagged address was lost, so gossip still works
 	}
+	d.finishWithMove(next)
+	return nil
+}
+
+// settingsAfterMove returns the settings with which the agent restarts at the given addresses. It refuses if the restarted agent would
+// fail to start, or if the restart would change other settings too. The caller holds d.mu.
+func (d *Daemon) settingsAfterMove(to configs.Addresses) (*configs.Settings, error) {
+	latest := d.latest.Load()
+	if keys := d.changes(latest, latest).NeedRestart; len(keys) > 0 {
+		return nil, fmt.Errorf("a move would also apply %s, which a reload has left for the next restart", strings.Join(keys, ", "))
+	}
+	if !d.present.Load() {
+		return nil, errors.New("the agent is leaving")
+	}
+	next, err := latest.MovedTo(d.opts.Host, d.settings.Node.Name, to)
+	if err != nil {
+		return nil, err
+	}
+	_, err = tlsx.New(tlsConfig(next))
+	return next, errors.Join(err, Check(next))
+}
+
+// finishWithMove stops the agent, so that it restarts with next. The caller holds d.mu.
+func (d *Daemon) finishWithMove(next *configs.Settings) {
 	d.moving = true
 	d.finish(&Move{Settings: next, tokens: d.tokens, watch: d.addresses})
-	return nil
 }
 
 // lostAddressStats maps each lost advertised address to the name of its former interface.

@@ -59,6 +59,15 @@ func Load(dir, configured string) (string, error) {
 	return id, nil
 }
 
+// Redraw replaces the saved node ID by a new one, and returns it.
+func Redraw(dir string) (string, error) {
+	id, err := uuid.GenerateUUID()
+	if err != nil {
+		return "", err
+	}
+	return Load(dir, id)
+}
+
 // sumSuffix is the suffix of the node ID's checksum file. Without a checksum, one flipped bit could
 // yield another valid UUID, which the cluster would not recognize.
 const sumSuffix = ".sum"

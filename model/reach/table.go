@@ -72,3 +72,15 @@ func (t *Table) Get(address string) Contact {
 	}
 	return c
 }
+
+// WithOutcome returns the addresses whose last attempt has had the outcome, in no particular order.
+func (t *Table) WithOutcome(o Outcome) (addresses []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for address, e := range t.entries {
+		if e.result.Outcome == o {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
+}
