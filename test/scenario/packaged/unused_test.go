@@ -13,7 +13,9 @@ import (
 
 func TestTriedMachinesFormOneCluster(t *testing.T) {
 	withSite(t, func(s *site) {
-		s.try("a", func() { s.Consistently(20*time.Minute, "the leader's periodic writes", s.answers("a", "a.service", "a")) })
+		s.try("a", func() {
+			s.Consistently(20*time.Minute, "the leader's periodic writes", s.answers("a", "a.service", "a"))
+		})
 		s.try("b", func() { s.must("b", "PUT /v1/agent/service/deregister/b") })
 		s.try("b", func() { s.must("b", "GET /v1/snapshot") })
 		s.try("c", func() { s.Must(s.Nodes["c"].Leave(s.T.Context())) })
