@@ -79,7 +79,7 @@ func (d *Daemon) openMux(ctx context.Context) error {
 	deps := wire.Deps{
 		Logger: d.log.Named("rpc"), TLS: d.tls.InternalRPC, NodeID: d.nodeID, Enroll: d.serveEnroll,
 		Datacenter: d.settings.Node.Datacenter,
-		Replaced:   d.pools.Recheck,
+		Replaced:   d.pools.Recheck, Home: d.pools.Home,
 		ClusterID: func() string {
 			if d.store == nil {
 				return ""

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"iter"
 	"net"
+	"time"
 
+	"consul.internal/agent/identity"
 	"consul.internal/configs"
 	"consul.internal/federation/pools"
+	"consul.internal/lan"
 	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 	"consul.internal/wan"
@@ -17,7 +20,7 @@ import (
 func (d *Daemon) newPools() *pools.Pools {
 	s := d.settings
 	cfg := pools.Config{
-		LAN: lanConfig(s, d.nodeID), WAN: wanConfig(s, d.nodeID), DataDir: s.Paths.DataDir, NoCoordinates: s.Gossip.NoCoordinates,
+		LAN: lanConfig(s, d.nodeID), WAN: wanConfig(s, d.nodeID), NoCoordinates: s.Gossip.NoCoordinates,
 		AcceptsLinks: s.TLS.InternalRPC.CertFile != "" || d.keeper != nil,
 	}
 	cfg.LAN.Gossip.Encryption.Managed, cfg.WAN.Gossip.Encryption.Managed = d.lanKeys, d.wanKeys
@@ -26,7 +29,11 @@ func (d *Daemon) newPools() *pools.Pools {
 		Paths:     d.paths,
 		Services:  d.ownServices,
 		ClusterID: func() string { return d.store.ClusterID() },
-		Leads:     func() bool { return d.store.IsLeader() },
+		Data: func() lan.Data {
+			return lan.Data{Cluster: d.store.DataClusterID(), Founded: d.store.Bootstrapper().HasFounded(), Restored: d.store.State().Restored()}
+		},
+		Heartbeat: d.lastHeartbeat, Clock: d.opts.Clock,
+		Leads: func() bool { return d.store.IsLeader() },
 		Cluster: func() (id, origin string) {
 			c := d.store.State().Cluster()
 			return c.ID, c.Origin
@@ -54,7 +61,7 @@ func (d *Daemon) newPools() *pools.Pools {
 			return id.Ledger, id.Changed
 		}
 		cfg.WAN.Identity.Extra[wan.TagEpoch] = fmt.Sprint(k.State().Ledger.ServerEpoch(&k.State().Self))
-		deps.Trusts = func(server string) bool { return k.State().Ledger.TrustsServer(k.State().Self.Site, server) }
+		deps.Enrolment = siteLedger{k}
 	}
 	return pools.New(cfg, deps)
 }
@@ -65,6 +72,27 @@ func (d *Daemon) reportHealth(services []catalog.ServiceHash) []catalog.LocalHea
 		return nil
 	}
 	return d.local.ReportHealth(services)
+}
+
+// lastHeartbeat is lan.ServerListDeps.Heartbeat. A server has no subscription in its own datacenter.
+func (d *Daemon) lastHeartbeat() (cluster string, at time.Time) {
+	if d.store != nil {
+		return "", at
+	}
+	return d.views.names.LastHeartbeat()
+}
+
+// siteLedger is the lan.Enrolment of an enrolled agent.
+type siteLedger struct{ keeper *identity.Keeper }
+
+func (l siteLedger) Trusts(server string) bool {
+	id := l.keeper.State()
+	return id.Ledger.TrustsServer(id.Self.Site, server)
+}
+
+func (l siteLedger) Epoch() trust.Epoch {
+	id := l.keeper.State()
+	return id.Ledger.EpochOf(id.Self.Site)
 }
 
 // ownServices returns the names and tags of this agent's services.

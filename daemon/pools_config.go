@@ -42,7 +42,7 @@ func lanConfig(s *configs.Settings, nodeID string) lan.Config {
 			cfg.Identity.WANAddr = gossip.Placeholder(s.Node.Datacenter, nodeID)
 		}
 	}
-	cfg.Retry = s.Joining.LAN
+	cfg.Retry, cfg.DataDir = s.Joining.LAN, s.Paths.DataDir
 	g := &cfg.Gossip
 	g.Bind = s.Addresses.SerfLAN
 	g.Advertise = netip.AddrPortFrom(s.Addresses.AdvertiseLAN, s.Addresses.SerfLAN.Port())

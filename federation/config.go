@@ -25,7 +25,7 @@ type Server struct {
 	Level      capability.Level // capability level from the server's gossip tags; 0 if unknown
 	Indirect   bool             // a remote server that is reachable only over a connection forwarded by a hub
 	Spoke      bool             // a remote server that has dialed a link to this datacenter, and uses it as its hub
-	Handshakes bool             // a remote server that supports the cluster handshake of package wire
+	Handshakes bool             // connections begin with the cluster handshake of package wire
 	Extends    bool             // the server can move the deadlines of its callers; see remote.ConnConfig
 	Cluster    string           // the raft cluster to expect in the handshake; "" accepts any
 }

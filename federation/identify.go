@@ -8,19 +8,19 @@ import (
 	"consul.internal/rpc/remote"
 )
 
-// Identify asks sv, a server of the local datacenter, for its raft cluster ID. ok is true only if the answer comes from the server
+// Identify asks sv, a server of the local datacenter, for its raft cluster. The result is nil unless it comes from the server
 // with sv.ID. Set listed if sv was passed to SetServers: the call then uses the pooled connection instead of dialing a new one.
-func (r *Router) Identify(ctx context.Context, sv Server, listed bool) (clusterID string, ok bool) {
+func (r *Router) Identify(ctx context.Context, sv Server, listed bool) *rpc.RaftStatsReply {
 	caller := r.To(sv.ID)
 	if !listed {
 		caller = r.Unlisted(sv)
 		ctx = remote.WithHop(ctx, remote.MaxHop) // not to be forwarded
 	}
 	out, err := rpc.Call(ctx, caller, rpc.RaftStats, &rpc.RaftStatsRequest{ID: sv.ID})
-	if err != nil {
-		return "", false
+	if err != nil || !out.HasID {
+		return nil
 	}
-	return out.ClusterID, out.HasID
+	return out
 }
 
 // At is like To for the server of this datacenter at an address. That need not be the listed address of the ID, if the server was copied.

@@ -33,8 +33,12 @@ func newServerSet(away bool) *serverSet {
 	return s
 }
 
-// replacedBy reports whether the set's raft cluster is known and none of the given servers belongs to it.
+// replacedBy reports whether the set's raft cluster is known and none of the given servers belongs to it. Local servers are omitted
+// while they are silent, so only another cluster replaces them.
 func (s *serverSet) replacedBy(servers []Server) bool {
+	if !s.remote && !slices.ContainsFunc(servers, func(sv Server) bool { return sv.Cluster != "" }) {
+		return false
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	replaced := false

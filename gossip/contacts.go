@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/netip"
 	"os"
 	"sync"
 
@@ -37,8 +36,8 @@ type contactsFile struct {
 	saved []byte
 }
 
-// load returns the addresses in the file.
-func (f *contactsFile) load() (addrs []netip.AddrPort, err error) {
+// load returns the members in the file.
+func (f *contactsFile) load() (members []Remembered, err error) {
 	if f.path == "" {
 		return nil, nil
 	}

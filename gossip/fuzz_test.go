@@ -52,7 +52,7 @@ func FuzzSnapshot(f *testing.F) {
 			t.Fatal(err)
 		}
 		for _, a := range known {
-			if !a.IsValid() {
+			if !a.At.IsValid() {
 				t.Fatal(a)
 			}
 		}

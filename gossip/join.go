@@ -211,7 +211,8 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	addrs, err := j.resolve(ctx, discovered, undiscovered)
 	own, unresolved := len(addrs) > 0, err != nil
 	if alone {
-		addrs = append(addrs, j.pool.Previous()...)
+		needless := func(r Remembered) bool { return known[r.At] || slices.Contains(addrs, r.At) }
+		addrs = append(addrs, j.pool.recognizeAny(ctx, slices.DeleteFunc(slices.Clone(j.pool.Previous()), needless))...)
 	}
 	var targets []string
 	seen := map[netip.AddrPort]bool{}

@@ -38,6 +38,9 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	if len(there) == 0 {
 		return 0, fault.With(fault.Unavailable, errors.Join(errs...))
 	}
+	if len(there) > 1 && p.beforeJoin != nil {
+		p.beforeJoin(ctx, there)
+	}
 	type result struct {
 		n   int
 		err error
@@ -124,6 +127,23 @@ func (p *Pool) Reachable(ctx context.Context, addrs []string) []string {
 // allows for one lost packet, which the kernel retransmits after a second.
 const othersWait = 1500 * time.Millisecond
 
+// cancelAfter cancels the remaining attempts some time after the first one has succeeded.
+type cancelAfter struct {
+	wait   time.Duration
+	cancel context.CancelFunc
+	once   sync.Once
+	timer  *time.Timer
+}
+
+func (c *cancelAfter) start() { c.once.Do(func() { c.timer = time.AfterFunc(c.wait, c.cancel) }) }
+
+// stop releases the timer. All calls of start must have returned.
+func (c *cancelAfter) stop() {
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+}
+
 // reachable returns the addresses that accept a connection, and an error for each that does not. It dials them concurrently.
 // memberlist dials one at a time, so each stale address would delay a join by a full timeout.
 func (p *prober) reachable(ctx context.Context, addrs []string, within time.Duration) (there []string, failed map[string]error) {
@@ -131,22 +151,19 @@ func (p *prober) reachable(ctx context.Context, addrs []string, within time.Dura
 	defer cancel()
 	results := make([]error, len(addrs))
 	var wg sync.WaitGroup
-	var answered sync.Once
-	var enough *time.Timer
+	enough := cancelAfter{wait: othersWait, cancel: cancel}
+	defer enough.stop()
 	for i, addr := range addrs {
 		wg.Go(func() {
 			c, err := p.network.Dial(ctx, addr)
 			if err == nil {
-				answered.Do(func() { enough = time.AfterFunc(othersWait, cancel) })
+				enough.start()
 				err = c.Close()
 			}
 			results[i] = err
 		})
 	}
 	wg.Wait()
-	if enough != nil {
-		enough.Stop()
-	}
 	failed = map[string]error{}
 	for i, err := range results {
 		if err != nil {
@@ -277,8 +294,8 @@ func (p *Pool) Local() Member {
 // Advertised returns the address that other members use.
 func (p *Pool) Advertised() netip.AddrPort { return p.transport.advertise }
 
-// Previous returns the member addresses that were read from SnapshotPath and ContactsPath at startup.
-func (p *Pool) Previous() []netip.AddrPort { return p.previous }
+// Previous returns the members that were read from SnapshotPath and ContactsPath at startup.
+func (p *Pool) Previous() []Remembered { return p.previous }
 
 // SetTags replaces this member's tags, and waits until the message is sent.
 func (p *Pool) SetTags(tags map[string]string) error {

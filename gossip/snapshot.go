@@ -2,11 +2,11 @@ package gossip
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -25,9 +25,9 @@ const (
 	maxLine = 4096
 )
 
-// prepareSnapshot creates serf's snapshot file with the right permissions, and returns the addresses
+// prepareSnapshot creates serf's snapshot file with the right permissions, and returns the members
 // in it. Invalid lines are skipped.
-func prepareSnapshot(path string, rejoinAfterLeave bool) ([]netip.AddrPort, error) {
+func prepareSnapshot(path string, rejoinAfterLeave bool) ([]Remembered, error) {
 	if path == "" {
 		return nil, nil
 	}
@@ -64,7 +64,7 @@ func (p *Pool) keepSnapshot() {
 		"delete nothing in data_dir while the agent runs", zap.String("file", path), zap.Error(err))
 }
 
-func readSnapshot(r io.Reader, rejoinAfterLeave bool) ([]netip.AddrPort, error) {
+func readSnapshot(r io.Reader, rejoinAfterLeave bool) ([]Remembered, error) {
 	alive := map[string]netip.AddrPort{}
 	lines := bufio.NewReaderSize(r, maxLine)
 	for {
@@ -93,7 +93,15 @@ func readSnapshot(r io.Reader, rejoinAfterLeave bool) ([]netip.AddrPort, error) 
 			}
 		}
 	}
-	known := slices.Collect(maps.Values(alive))
-	slices.SortFunc(known, netip.AddrPort.Compare)
-	return known, nil
+	var known []Remembered
+	for name, at := range alive {
+		known = append(known, Remembered{name, at})
+	}
+	return sortRemembered(known), nil
+}
+
+// sortRemembered sorts members by their addresses, and removes repetitions.
+func sortRemembered(all []Remembered) []Remembered {
+	slices.SortFunc(all, func(a, b Remembered) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Name, b.Name)) })
+	return slices.Compact(all)
 }

@@ -74,7 +74,7 @@ func TestSnapshotFollowsMove(t *testing.T) {
 			l.close(member)
 		}
 		l.close(p) // serf writes the last line now
-		if known, err := prepareSnapshot(own.SnapshotPath, false); !slices.Contains(known, other.Bind) {
+		if known, err := prepareSnapshot(own.SnapshotPath, false); !slices.Contains(known, Remembered{other.Name, other.Bind}) {
 			t.Errorf("the snapshot has %v (%v), want %v", known, err, other.Bind)
 		}
 	})

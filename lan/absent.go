@@ -86,7 +86,7 @@ func (a *AbsentNodes) Look(ctx context.Context, nodes []AbsentNode) map[string]V
 	var unknown []agentAt
 	for _, n := range nodes {
 		ip, err := netip.ParseAddr(n.Address)
-		remembered := slices.ContainsFunc(a.pool.Previous(), func(at netip.AddrPort) bool { return at.Addr() == ip })
+		remembered := slices.ContainsFunc(a.pool.Previous(), func(r gossip.Remembered) bool { return r.At.Addr() == ip })
 		switch {
 		case a.other != nil, err != nil:
 			verdicts[n.Name] = Unreachable

@@ -262,7 +262,7 @@ func TestMoveAfterCut(t *testing.T) {
 	}{
 		"failed":          {func(*Pool) error { return nil }, 2},
 		"client has left": {func(p *Pool) error { return p.ForceLeave("n2", false) }, 1},
-		"server has left": {func(p *Pool) error { return NewServerList(p, "", withStubs(ServerListDeps{})).Forget() }, 1},
+		"server has left": {func(p *Pool) error { return NewServerList(p, withStubs(ServerListDeps{})).Forget() }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -397,7 +397,7 @@ func TestEventsAndServers(t *testing.T) {
 		if seen["n2"].Member.Server != nil || b.Local().Name != "n2" {
 			t.Error("a client is a server")
 		}
-		if err := a.SetCluster("c-1"); err != nil {
+		if err := a.SetCluster(Data{Cluster: "c-1"}); err != nil {
 			t.Error(err)
 		}
 		if e := <-b.Events(); e.Kind != gossip.Updated || e.Member.Server.Cluster != "c-1" || e.Member.Server.Level != 4 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -47,9 +48,9 @@ func (p *Pool) absentReachable(ctx context.Context, name, address string) bool {
 		return false
 	}
 	addrs := []netip.AddrPort{netip.AddrPortFrom(ip, p.Advertised().Port())}
-	for _, at := range p.Previous() {
-		if at.Addr() == ip && at != addrs[0] {
-			addrs = append(addrs, at)
+	for _, r := range p.Previous() {
+		if r.At.Addr() == ip && !slices.Contains(addrs, r.At) {
+			addrs = append(addrs, r.At)
 		}
 	}
 	_, err = p.PingAt(ctx, name, addrs...)

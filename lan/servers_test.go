@@ -23,7 +23,8 @@ func TestServerLostByGossip(t *testing.T) {
 		answers.Store(true)
 		// start returns a list that keeps its contacts until stop is called.
 		start := func(p *Pool) (list *ServerList, stop func()) {
-			list = NewServerList(p, dir, withStubs(ServerListDeps{
+			p.cfg.DataDir = dir
+			list = NewServerList(p, withStubs(ServerListDeps{
 				Logger: zap.NewNop(), Answers: func(context.Context, Server, bool) bool { return answers.Load() },
 			}))
 			ctx, cancel := context.WithCancel(t.Context())
@@ -76,7 +77,7 @@ func TestFirstProbesAreQuick(t *testing.T) {
 		l.await(10*time.Second, "the join", allAlive(3, client))
 		l.net.Isolate("10.0.0.2")
 		l.await(time.Minute, "the failure", allAlive(2, client))
-		list := NewServerList(client, "", withStubs(ServerListDeps{Logger: zap.NewNop()}))
+		list := NewServerList(client, withStubs(ServerListDeps{Logger: zap.NewNop()}))
 		list.Refresh()
 		for round := range contactSlower {
 			if due, _ := list.dueContacts(); (len(due) == 1) != (round < quickProbes) {
@@ -95,7 +96,7 @@ func TestServerRefutesLeave(t *testing.T) {
 		server, client := l.open(l.config(1, true)), l.open(l.config(2, false, "10.0.0.1"))
 		defer closeAll(t, server, client)
 		l.await(10*time.Second, "the join", allAlive(2, server, client))
-		list := NewServerList(client, "", withStubs(ServerListDeps{Logger: zap.NewNop()}))
+		list := NewServerList(client, withStubs(ServerListDeps{Logger: zap.NewNop()}))
 		client.Go(func(ctx context.Context) { list.KeepContacts(ctx, func() { list.Refresh() }) })
 		client.Go(func(context.Context) { _ = client.ForceLeave("n1", false) }) // the status below shows its effect
 		synctest.Wait()

@@ -104,6 +104,8 @@ type RaftStatsReply struct {
 	HasID       bool `cbor:",omitempty"` // the server's node ID matches RaftStatsRequest.ID
 	// Survivors names the servers with data that this empty server has met, and without which it founds no empty cluster.
 	Survivors []string `cbor:",omitempty"`
+	// Age is the time since the server has founded its cluster, has seen a restore, or was told to join. Release 0.8.0 sends none.
+	Age time.Duration `cbor:",omitempty"`
 }
 
 // RaftDemoteRequest asks the leader to permit the repair of a damaged server.

@@ -98,6 +98,8 @@ type Deps struct {
 	Heartbeat func(node string, outdated bool)
 	// LacksHealth is called when an agent has written its node, and the node has no serfHealth check.
 	LacksHealth func(node string)
+	// ClusterAge is lan.Pool.ClusterAge.
+	ClusterAge func() time.Duration
 	// NodeRenamed is called when a node has moved to a new name, which the gossip pool may not know.
 	NodeRenamed func()
 	// Deregistered is called when a client other than a node's agent has removed one of the node's services or checks.

@@ -24,7 +24,9 @@ func (s *Server) raftStats(_ context.Context, in *rpc.RaftStatsRequest) (*rpc.Ra
 	if err != nil {
 		return nil, err
 	}
-	out.HasID = s.Store.HasID(in.ID)
+	if out.HasID = s.Store.HasID(in.ID); out.HasID {
+		out.Age = s.deps.ClusterAge()
+	}
 	return out, nil
 }
 

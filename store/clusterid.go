@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -111,4 +112,24 @@ func (f raftDeps) resolveClusterID(id string, mint bool) (string, error) {
 		}
 	}
 	return id, disklog.WriteSealed(path, clusterMagic, clusterFile{ID: id}) // a new ID, or the file was lost or damaged
+}
+
+// DataClusterID is like ClusterID, but also knows the ID of data that are not committed yet, or that await their repair.
+func (s *Store) DataClusterID() string {
+	id := cmp.Or(s.ClusterID(), s.leadership.getClusterID())
+	if id == "" && s.node.Load() == nil {
+		return SavedClusterID(s.cfg.DataDir)
+	}
+	return id
+}
+
+// SavedClusterID returns the ID of the cluster whose data are in a data directory, or "". The store need not be open.
+func SavedClusterID(dataDir string) string {
+	if dataDir == "" {
+		return ""
+	}
+	dir := filepath.Join(dataDir, "raft")
+	id, _ := readClusterFile(filepath.Join(dir, "cluster")) // Open reports a damaged file
+	members, _ := readSavedMembers(dir)
+	return cmp.Or(id, members.ClusterID)
 }

@@ -53,6 +53,12 @@ func (s *Store) LeadsSince() (index uint64, reign int64) {
 	return s.leadership.since, s.leadership.reign
 }
 
+func (l *leadership) getClusterID() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.clusterID
+}
+
 // setClusterID sets the ID of the cluster that this server bootstraps or belongs to.
 func (l *leadership) setClusterID(id string) {
 	l.mu.Lock()

@@ -332,6 +332,7 @@ func (s *Store) start(f raftDeps, known replayResult) (err error) {
 		id = s.bootstrapper.ClusterID() // bootstrapped, but stopped before the ID was in the log
 	}
 	s.leadership.setClusterID(id)
+	s.bootstrapper.startedEmpty.Store(known.last == 0)
 	if s.disk != nil {
 		if err := s.disk.log.Start(s.ctx.Done(), s.fail, s.fsm.Applied); err != nil {
 			return err

@@ -29,6 +29,9 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		r.upstream.awaited = Position{}
 	}
 	if e.Heartbeat {
+		if e.Position.Cluster != "" {
+			r.upstream.beatCluster, r.upstream.beatAt = e.Position.Cluster, arrived
+		}
 		r.noteHeartbeat(session, e.Position, asOf)
 		r.handleHeartbeat(session, e.Position, e.LeaderAge, asOf)
 		if r.doubts(session) {

@@ -62,3 +62,10 @@ func (m *Mirror) Status() MirrorStatus {
 	}
 	return st
 }
+
+// LastHeartbeat returns the cluster that has sent the last heartbeat, or "", and the time of its arrival by the mirror's clock.
+func (m *Mirror) LastHeartbeat() (cluster string, at time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.upstream.beatCluster, m.upstream.beatAt
+}

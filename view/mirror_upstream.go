@@ -50,6 +50,9 @@ type upstream struct {
 	awaited Position
 	// confirmed is the time of the last heartbeat for which confirms was true.
 	confirmed time.Time
+	// beatCluster and beatAt describe the last heartbeat of any cluster, with or without a leader.
+	beatCluster string
+	beatAt      time.Time
 
 	last       atomic.Pointer[value] // latest confirmation from a server, or nil if there is none yet
 	unserved   error                 // why the last relay refused to serve this mirror's token; nil once a server answers

@@ -135,13 +135,22 @@ func (p *Pool) joinOverPaths(ctx context.Context) {
 		}
 		select {
 		case at := <-p.deps.Paths.Resync():
-			join(at)
+			if p.isMemberAt(ctx, at) {
+				join(at)
+			}
 		case <-p.relinked:
 		case <-again:
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// isMemberAt reports whether a member is listed at an address, and no stranger has taken that address.
+func (p *Pool) isMemberAt(ctx context.Context, at netip.AddrPort) bool {
+	return slices.ContainsFunc(p.Members(), func(m gossip.AgentMember) bool {
+		return m.AddrPort() == at && p.Recognizes(ctx, gossip.Remembered{Name: m.Name, At: at})
+	})
 }
 
 // hasHub reports whether a link that this server has dialed is up.

@@ -154,6 +154,12 @@ func (p *Pool) joinIfMissing(ctx context.Context, addrs []string) {
 		if !slices.Contains(p.addressesOf(remoteServer.missing), addr) { // an earlier join has already found this server
 			continue
 		}
+		isThere := func(r remoteServer) bool {
+			return r.Addr.String() == addr && p.Recognizes(ctx, gossip.Remembered{Name: r.Name, At: r.Addr})
+		}
+		if !slices.ContainsFunc(p.known.list(remoteServer.missing), isThere) {
+			continue
+		}
 		if _, err := p.Pool.Join(ctx, []string{addr}, true); err != nil {
 			p.deps.Logger.Debug("could not join a saved server of another datacenter", zap.String("address", addr), zap.Error(err))
 		}

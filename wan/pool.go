@@ -65,6 +65,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	p.relinked = make(chan struct{}, 1)
 	pool := gossip.Deps{
 		Logger: deps.Logger, Check: p.check, Admit: p.admit, Displaces: p.displaces, Network: deps.Network, MayBeCopy: deps.MayBeCopy,
+		Recognizes: p.recognizes,
 	}
 	if deps.Paths != nil {
 		pool.Wrap, pool.Unanswered, pool.ExchangePeer = deps.Paths.Wrap, deps.Paths.Unanswered, deps.Paths.ExchangePeer
@@ -128,6 +129,20 @@ func (p *Pool) check(m gossip.Member) error {
 	}
 	p.noteSameName(m)
 	return nil
+}
+
+// recognizes is gossip.Deps.Recognizes. A remote server with the remembered name may have a new cluster, because it may be rebuilt in
+// place. It is no rebuild if its pool has another cluster for this datacenter. The LAN pool supplies the new servers of this datacenter.
+func (p *Pool) recognizes(name string, found gossip.MemberList) bool {
+	dc, cluster, own := found.Self.Tags["dc"], found.Self.Tags[gossip.TagCluster], p.cfg.Identity.Datacenter
+	ownCluster, _ := p.deps.Cluster()
+	if cluster != "" && (cluster == ownCluster || cluster == p.choices.get(dc).Cluster) {
+		return true
+	}
+	isRival := func(m gossip.Member) bool {
+		return m.Tags["dc"] == own && ownCluster != "" && m.Tags[gossip.TagCluster] != "" && m.Tags[gossip.TagCluster] != ownCluster
+	}
+	return found.Self.Name == name && dc != own && !slices.ContainsFunc(found.Alive, isRival)
 }
 
 // isolated reports whether the pool has no live server in a remote datacenter. Local servers do

@@ -77,14 +77,16 @@ func (p *Pool) serveRechecks(ctx context.Context) {
 	}
 }
 
-// exchangeWith joins the live members whose server port is at addr. It returns false if any of them did not answer.
+// exchangeWith joins the live members whose server port is at addr. It returns false if any of them did not answer itself.
 func (p *Pool) exchangeWith(ctx context.Context, addr string) bool {
 	done := true
 	for _, m := range p.AgentPool.Members() {
 		if m.Server == nil || m.Server.Address() != addr || m.Status != gossip.StatusAlive {
 			continue
 		}
-		if _, err := p.Pool.Join(ctx, []string{m.AddrPort().String()}, true); err != nil {
+		if !p.Recognizes(ctx, gossip.Remembered{Name: m.Name, At: m.AddrPort()}) {
+			done = false
+		} else if _, err := p.Pool.Join(ctx, []string{m.AddrPort().String()}, true); err != nil {
 			p.deps.Logger.Debug("could not ask a server for its cluster", zap.String("server", m.Name), zap.Error(err))
 			done = false
 		}

@@ -25,6 +25,9 @@ func (p *Pools) Problems() (problems []condition.FederationProblem) {
 
 // Recheck exchanges WAN gossip state with the server whose RPC address is addr, in case it now belongs to a new cluster.
 func (p *Pools) Recheck(addr string) {
+	if pool := p.lan.Load(); pool != nil {
+		pool.Recheck()
+	}
 	if pool := p.wan.Load(); pool != nil {
 		pool.Recheck(addr)
 	}

@@ -48,8 +48,8 @@ func (s *fakeRouter) SetServers(list []federation.Server)   { s.servers.Store(in
 func (s *fakeRouter) To(string) rpc.Caller                  { return s }
 func (s *fakeRouter) Unlisted(federation.Server) rpc.Caller { return nil }
 
-func (s *fakeRouter) Identify(context.Context, federation.Server, bool) (string, bool) {
-	return "", false
+func (s *fakeRouter) Identify(context.Context, federation.Server, bool) *rpc.RaftStatsReply {
+	return nil
 }
 
 type fakeViews struct{ mirrored, set []string }
@@ -76,6 +76,8 @@ func deps(t *testing.T) Deps {
 	return Deps{
 		Leads:       func() bool { return true },
 		Cluster:     func() (id, origin string) { return "", "" },
+		Data:        func() lan.Data { return lan.Data{} },
+		Heartbeat:   func() (cluster string, at time.Time) { return },
 		Followed:    func() []string { return nil },
 		Unsynced:    func() bool { return false },
 		FlushDNS:    func(string) int { return 0 },
@@ -253,8 +255,8 @@ type answeringRouter struct {
 	cluster string
 }
 
-func (r *answeringRouter) Identify(context.Context, federation.Server, bool) (string, bool) {
-	return r.cluster, true
+func (r *answeringRouter) Identify(context.Context, federation.Server, bool) *rpc.RaftStatsReply {
+	return &rpc.RaftStatsReply{ClusterID: r.cluster}
 }
 
 func TestServerAnswersUnlessItNamesAnotherCluster(t *testing.T) {

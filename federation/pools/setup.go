@@ -29,6 +29,9 @@ func (p *Pools) SetupFacts() (f setupcheck.Pools) {
 		return f
 	}
 	f.Symptoms, f.Datacenters = lan.Symptoms(), p.deps.Followed()
+	if r := lan.Rejected(); r != nil {
+		f.Rejected = &setupcheck.Rejected{Name: r.Name, Address: r.Address, Since: r.Since}
+	}
 	lanContacts := lan.JoinContacts()
 	f.LANJoin = joinOf(p.cfg.LAN.Retry, lanContacts, map[netip.AddrPort]bool{lan.Advertised(): true})
 	f.LANJoin.HadPeers, f.LANJoin.Alone = len(p.SilentPorts()) > 0, !p.self.Server || lan.IsAlone()

@@ -46,7 +46,14 @@ type Pools struct {
 	MissingSites     bool          // WAN gossip is off, although other sites are enrolled
 	Quiet            time.Duration // since a server has last joined a pool, this one included
 	Symptoms         gossip.Symptoms
+	Rejected         *Rejected       // nil unless the agent's own servers are silent
 	Tunneled         []reach.Contact // the WAN gossip addresses that UDP does not reach, although TCP does
+}
+
+// Rejected is a server whose cluster the agent does not follow.
+type Rejected struct {
+	Name, Address string
+	Since         time.Time
 }
 
 // Join describes the attempts to join one pool.
@@ -102,6 +109,12 @@ func (f Facts) WithoutLearned() Facts {
 	}
 	for i := range f.Answers {
 		f.Answers[i].Server, f.Answers[i].Settings.Domains = "", nil
+	}
+	if r := f.Rejected; r != nil {
+		f.Rejected = &Rejected{Since: r.Since}
+		if slices.Contains(hosts, hostOf(r.Address)) {
+			f.Rejected.Address = r.Address
+		}
 	}
 	f.Symptoms, f.Tunneled = gossip.Symptoms{}, nil
 	return f

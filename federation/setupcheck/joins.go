@@ -1,9 +1,11 @@
 package setupcheck
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"consul.internal/model/condition"
 	"consul.internal/model/reach"
@@ -57,6 +59,9 @@ func (f *Facts) unusable(p pool) (l condition.List) {
 // lanJoin reports an agent that cannot join its datacenter.
 func (f *Facts) lanJoin() (l condition.List) {
 	p := f.lan()
+	if l = f.otherCluster(p); l != nil {
+		return l
+	}
 	failed := p.mistakes()
 	if failed == nil {
 		return append(f.unusable(p), f.loneClient()...)
@@ -80,6 +85,32 @@ func (f *Facts) lanJoin() (l condition.List) {
 		text += fmt.Sprintf("; the cluster has 1 of %d servers (bootstrap_expect)", f.Expect)
 	}
 	return condition.List{{Problem: problem.Detailed(f.joinSteps(p, first)), Text: text, Since: first.Since}}
+}
+
+// otherCluster reports an agent that stays out of a cluster to which its files lead, or which has offered itself during an outage.
+func (f *Facts) otherCluster(p pool) (l condition.List) {
+	if r := f.Rejected; r != nil {
+		server := strings.Join(slices.DeleteFunc([]string{r.Name, r.Address}, func(s string) bool { return s == "" }), " at ")
+		return condition.List{{
+			Problem: condition.SuccessorRefused.With(cmp.Or(r.Address, "ADDRESS")), Since: r.Since,
+			Text: fmt.Sprintf("%s has lost its servers, and does not follow %s, whose cluster already ran when they last answered",
+				f.Node, cmp.Or(server, "a server")),
+		}}
+	}
+	failed, _ := p.failures()
+	failed = slices.DeleteFunc(failed, func(c reach.Contact) bool { return c.Outcome != reach.OtherCluster || !c.Lasts() })
+	hasJoined := slices.ContainsFunc(p.Contacts, func(c reach.Contact) bool { return c.Outcome == reach.OK })
+	if len(failed) == 0 || hasJoined {
+		return nil
+	}
+	problem := condition.JoinsOtherCluster
+	if f.Server {
+		problem = condition.ServerJoinsOtherCluster
+	}
+	return condition.List{{
+		Problem: problem, Since: failed[0].Since,
+		Text: fmt.Sprintf("%s stays with its own cluster: in retry_join, %s", f.Node, listContacts(failed)),
+	}}
 }
 
 // loneClient reports a client agent that has no address at which it could find a server.

@@ -115,6 +115,8 @@ func (f *Facts) joinSteps(p pool, c reach.Contact) string {
 			steps += ", and those of other datacenters in retry_join_wan"
 		}
 		return steps + "; then restart the agent"
+	case reach.OtherCluster:
+		return "remove that address from " + p.key + ", and restart the agent"
 	case reach.NameTaken:
 		return fmt.Sprintf(`give this agent another node_name than %q, and restart it; if it replaces that agent, stop that one first`, f.Node)
 	case reach.IDTaken:
@@ -148,6 +150,8 @@ func (f *Facts) dialSteps(c reach.Contact, remote bool) string {
 		return tlsSteps
 	case reach.OtherDatacenter:
 		return "give the servers there an " + advertise + " that leads to them from here"
+	case reach.OtherCluster:
+		return `a server of another cluster has that name and address now; "consul status" there says how it joins this one`
 	}
 	if !f.UsesTLS {
 		return "a server does that if it requires TLS (verify_incoming), which this agent does not use: set tls.defaults.ca_file, " +

@@ -114,7 +114,7 @@ func TestCauseOf(t *testing.T) {
 }
 
 func TestTwoClustersOffersEachWayOut(t *testing.T) {
-	for _, want := range []string{"keep one", "keep both", "server = true and bootstrap_expect = 1", "agent.hcl"} {
+	for _, want := range []string{"keep one", "keep both"} {
 		if got := TwoClusters.Next(); !strings.Contains(got, want) {
 			t.Errorf("the remedy is %q, want it to contain %q", got, want)
 		}

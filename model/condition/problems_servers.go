@@ -156,8 +156,7 @@ var (
 	TwoClusters = Problem{
 		Code: "two-clusters", Topic: "servers", Severity: Degraded,
 		Meaning: "Servers of several clusters share one gossip pool.",
-		Remedy: do("save a snapshot of each cluster, and then keep one, or keep both and separate their pools. " +
-			"If a server was meant to be a client agent, remove server = true and bootstrap_expect = 1 from its /etc/consul.d/agent.hcl; " +
+		Remedy: do("save a snapshot of each cluster, and then keep one, or keep both and separate their pools; " +
 			`see "Two clusters in one pool" in docs/guides/clones.md`),
 	}
 	TwoHistories = Problem{

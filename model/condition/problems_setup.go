@@ -4,7 +4,8 @@ import "slices"
 
 func setupGroup() Group {
 	return Group{"Setting up a cluster or a federation", []Problem{
-		JoinRefused, WANJoinFails, JoinAddressUnusable, NotAMember, ServerUnreachable, DatacenterUnreachable, OwnPortUnreachable,
+		JoinRefused, JoinsOtherCluster, ServerJoinsOtherCluster, SuccessorRefused, WANJoinFails,
+		JoinAddressUnusable, NotAMember, ServerUnreachable, DatacenterUnreachable, OwnPortUnreachable,
 		PrimaryUnknown, PrimaryIsSecondary, PrimariesDiffer, ACLModesDiffer, DomainsDiffer, GossipUDPBlocked, GossipSuspected,
 	}}
 }
@@ -15,6 +16,28 @@ var (
 		Meaning: "An address in retry_join answers, but is another port, belongs to another datacenter, or knows this node's name or ID.",
 		Follows: []Code{"server-of-other-datacenter", "machine-refused", "node-runs-twice"},
 		Remedy:  do("correct retry_join, datacenter, node_name or the node ID, as the message says"),
+	}
+	JoinsOtherCluster = Problem{
+		Code: "joins-other-cluster", Topic: "joining", Severity: Degraded,
+		Meaning: "The addresses in retry_join lead to another cluster with the same datacenter name. The agent stays with its own.",
+		Follows: []Code{"successor-refused"},
+		Remedy:  do("correct retry_join, and restart the agent"),
+		OnlyIf:  "this client agent is to move to that cluster",
+		Final:   do(`run "%s" here, and start the agent again`, cmd{"consul", "leave"}),
+	}
+	ServerJoinsOtherCluster = Problem{
+		Code: "server-joins-other-cluster", Topic: "joining", Severity: Degraded,
+		Meaning: "A server has the data of one cluster, and the addresses in its retry_join lead to another. Clusters do not merge.",
+		Remedy: do(`correct retry_join, and restart the agent. If this machine is to belong to that cluster, save its data with "%s", `+
+			`and see "Move a machine to another cluster" in docs/guides/clones.md`, cmd{"consul", "snapshot", "save", "FILE"}),
+	}
+	SuccessorRefused = Problem{
+		Code: "successor-refused", Topic: "joining", Severity: Down,
+		Meaning: "An agent has lost its servers. It does not follow another cluster, which already ran when those servers last answered.",
+		Remedy:  do("start the servers of this agent's cluster; if they run at other addresses, correct retry_join and restart the agent"),
+		OnlyIf:  "that cluster replaces the lost one",
+		Final: do(`run "%s" here; a join of this agent's address on that server moves all agents of this pool`,
+			cmd{"consul", "join", "{ADDRESS}"}),
 	}
 	WANJoinFails = Problem{
 		Code: "wan-join-fails", Topic: "wan", Severity: Degraded,

@@ -22,6 +22,7 @@ const (
 	Closed          Outcome = "closed" // the peer has accepted the connection, and has ended it or sent another protocol
 	KeyDiffers      Outcome = "key-differs"
 	OtherDatacenter Outcome = "other-datacenter"
+	OtherCluster    Outcome = "other-cluster"
 	NameTaken       Outcome = "name-taken"
 	IDTaken         Outcome = "id-taken"
 	TLS             Outcome = "tls"
@@ -64,6 +65,8 @@ func (r Result) String() string {
 		text = "does not share this agent's gossip key"
 	case OtherDatacenter:
 		text = "belongs to another datacenter"
+	case OtherCluster:
+		text = "belongs to another cluster"
 	case NameTaken:
 		text = "knows another agent with this node name"
 	case IDTaken:

@@ -16,8 +16,8 @@ import (
 	"consul.internal/model/reach"
 )
 
-// firstHandshake is the first byte of the cluster handshake, which begins an RPC or subscription connection to a remote datacenter.
-// The handshake is needed because two sites may use the same addresses, and without TLS nothing else tells their servers apart.
+// firstHandshake is the first byte of the cluster handshake, which begins an RPC or subscription connection to a server. The handshake
+// is needed because two sites may use the same addresses, or two clusters may exchange theirs. Nothing else tells their servers apart.
 //
 // The dialer sends firstHandshake, the datacenter and the cluster ID with a 1-byte length each, and the first byte of the protocol.
 // It then sends its data without waiting. The server's answer precedes the server's data, so the handshake costs no round trip.
@@ -29,7 +29,7 @@ const maxMisdirected = 4096
 // errMisdirected means that a connection was meant for another datacenter or cluster. Only the dialer logs the mismatch.
 var errMisdirected = errors.New("the connection was meant for another datacenter or cluster")
 
-// Remote identifies a server of a remote datacenter. The server must support the cluster handshake.
+// Remote identifies a server of any datacenter. The server must support the cluster handshake.
 type Remote struct {
 	Addr       string
 	Datacenter string
@@ -85,7 +85,10 @@ func (c *handshakenConn) Read(p []byte) (int, error) {
 // release 0.2.0 reacts that way, and the expected server is known to run a newer release.
 func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	a, err := readAnswer(c)
+	isLocal := to.Datacenter == m.deps.Datacenter
 	switch {
+	case err != nil && isLocal:
+		return err
 	case err != nil:
 		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 			m.deps.Replaced(to.Addr)
@@ -94,12 +97,18 @@ func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	case a.reason == Accepted:
 		m.misdirected.forget(to.Addr)
 		return nil
+	case a.reason == OtherDatacenter && isLocal:
+		err = reach.Mark(reach.OtherDatacenter, a.id,
+			fmt.Errorf("the server at %s belongs to datacenter %q instead of %s", to.Addr, a.id, to.Datacenter))
 	case a.reason == OtherDatacenter:
 		err = fmt.Errorf("the server at %s belongs to datacenter %q instead of %s: "+
 			"give the servers of %[3]s an advertise_addr_wan that leads to them from here", to.Addr, a.id, to.Datacenter)
 		err = reach.Mark(reach.OtherDatacenter, a.id, err)
 	case a.reason == OtherCluster && a.id == "": // the server is still starting; not worth logging
 		return reach.Mark(reach.OK, "", fault.Newf(fault.Unavailable, "the server at %s has not joined a cluster yet", to.Addr))
+	case a.reason == OtherCluster && isLocal:
+		m.deps.Replaced(to.Addr)
+		err = reach.Mark(reach.OtherCluster, "", fmt.Errorf("the server at %s belongs to cluster %q instead of %s", to.Addr, a.id, to.Cluster))
 	case a.reason == OtherCluster:
 		m.deps.Replaced(to.Addr)
 		err = fmt.Errorf("the server at %s belongs to cluster %q, but datacenter %s is cluster %s: "+
@@ -109,7 +118,7 @@ func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 		err = fmt.Errorf("the server at %s refused the connection for an unknown reason (%d)", to.Addr, a.reason)
 	}
 	if m.misdirected.add(to.Addr) {
-		m.log.Warn("The address of a remote server leads to another server, and is not used", zap.Error(err))
+		m.log.Warn("The address of a server leads to another server, and is not used", zap.Error(err))
 	}
 	return fault.With(fault.Unavailable, err)
 }
@@ -121,7 +130,7 @@ func (m *Mux) acceptHandshake(c net.Conn, plain bool) (first byte, err error) {
 	datacenter, cluster, first, err := readHandshake(c)
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("could not read the handshake of a server of another datacenter: %w", err)
+		return 0, fmt.Errorf("could not read the handshake of an agent: %w", err)
 	case first != firstCalls && first != firstNames:
 		return 0, fault.Newf(fault.Invalid, "unknown protocol after a handshake (0x%02x): only RPC calls and name updates may follow", first)
 	case plain:
@@ -130,7 +139,7 @@ func (m *Mux) acceptHandshake(c net.Conn, plain bool) (first byte, err error) {
 	var a answer
 	if own := m.deps.ClusterID(); datacenter != m.deps.Datacenter {
 		a = answer{reason: OtherDatacenter, id: m.deps.Datacenter}
-	} else if cluster != "" && cluster != own {
+	} else if cluster != "" && cluster != own && (own != "" || cluster != m.deps.Home()) {
 		a = answer{reason: OtherCluster, id: own}
 	}
 	if _, err := c.Write(a.append(nil)); err != nil || a.reason == Accepted {

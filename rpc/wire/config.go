@@ -74,10 +74,12 @@ type Deps struct {
 	Logger  *zap.Logger
 	TLS     *tlsx.Protocol // optional; nil disables TLS
 	// ClusterID returns the ID of this server's raft cluster, or "" if it is unknown.
-	ClusterID  func() string
+	ClusterID func() string
+	// Home returns the cluster that this server belongs to while ClusterID is "", as during a repair. It may return "" too.
+	Home       func() string
 	NodeID     string
 	Datacenter string // the local datacenter; incoming cluster handshakes must name it
-	// Replaced is called with the address of a remote server that seems to have been replaced. That server has answered the cluster
+	// Replaced is called with the address of a server that seems to have been replaced. That server has answered the cluster
 	// handshake with a different cluster ID, or has closed the connection as release 0.2.0 does. Replaced must not block.
 	Replaced func(addr string)
 	// Enroll serves connections that negotiate tlsx.EnrollProtocol. It is required if TLS offers

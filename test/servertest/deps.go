@@ -49,6 +49,7 @@ func Deps(st *store.Store, log *zap.Logger) server.Deps {
 		Heartbeat:    func(string, bool) {},
 		LacksHealth:  func(string) {},
 		NodeRenamed:  func() {},
+		ClusterAge:   func() time.Duration { return time.Hour },
 		Deregistered: func(string) {},
 		Mirror:       func(string) view.MirrorStatus { return view.MirrorStatus{} },
 		FollowedFeed: func(string) *view.Feed { return nil },

@@ -24,7 +24,9 @@ import (
 
 // Wire completes d for a port that belongs to no cluster.
 func Wire(d wire.Deps) wire.Deps {
-	return *harness.Fill(&d, &wire.Deps{Logger: zap.NewNop(), ClusterID: func() string { return "" }, Replaced: func(string) {}})
+	return *harness.Fill(&d, &wire.Deps{
+		Logger: zap.NewNop(), ClusterID: func() string { return "" }, Home: func() string { return "" }, Replaced: func(string) {},
+	})
 }
 
 // Router completes d for an agent that reaches no server and follows no datacenter.

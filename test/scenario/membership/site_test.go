@@ -45,6 +45,7 @@ const securedHCL = `encrypt = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
 // site is the datacenter fra. Its servers are fra1 and so on, and each client agent has the service web.
 type site struct {
 	*lab.Cluster
+	fleet *lab.Fleet // nil unless the site is enrolled
 	setup setup
 	token string
 	ids   int // counts the node IDs of wiped machines
@@ -71,7 +72,7 @@ func withSite(t *testing.T, setups []setup, servers int, test func(*site)) {
 						f.Enrol(key, trust.Server, "fra")
 					}
 					f.Enrol("c1", trust.Client, "fra")
-					run(&site{Cluster: f.Cluster, setup: how, token: f.Root})
+					run(&site{Cluster: f.Cluster, fleet: f, setup: how, token: f.Root})
 				})
 				return
 			}
