@@ -21,6 +21,7 @@ import (
 type file struct {
 	// Identity and role.
 	Datacenter            *string           `hcl:"datacenter" doc:"name of this datacenter: lowercase letters, digits, - and _"`
+	FormerDatacenter      *string           `hcl:"former_datacenter" doc:"the name that a server's data have, which permits a rename to datacenter"`
 	PrimaryDatacenter     *string           `hcl:"primary_datacenter" doc:"datacenter that owns ACLs and config entries; default is this one"`
 	NodeName              *string           `hcl:"node_name,node" doc:"name of this node; default is the host name"`
 	NodeID                *string           `hcl:"node_id" doc:"UUID of this node; default is a random one kept in the data directory"`

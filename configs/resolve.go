@@ -160,6 +160,7 @@ func (r *resolver) node() Node {
 		ID: strings.ToLower(value(f.NodeID)), Meta: f.NodeMeta, Locality: f.Locality,
 		DisableHostID: value(f.DisableHostNodeID), TranslateWANAddrs: value(f.TranslateWANAddrs),
 		Datacenter: strings.ToLower(value(f.Datacenter)), PrimaryDatacenter: strings.ToLower(value(f.PrimaryDatacenter)),
+		FormerDatacenter: strings.ToLower(value(f.FormerDatacenter)),
 	}
 	n.Name = r.nodeName()
 	if n.ID != "" {

@@ -93,6 +93,7 @@ type Node struct {
 	Locality          *catalog.Locality
 	Meta              map[string]string
 	Datacenter        string
+	FormerDatacenter  string // permits a server's rename
 	PrimaryDatacenter string
 	DisableHostID     bool
 	TranslateWANAddrs bool
