@@ -19,7 +19,11 @@ var _ httpapi.Process = process{}
 
 func (p process) Leave(ctx context.Context) (httpapi.LeaveResult, error) {
 	err := p.d.leaveFor(ctx)
-	return httpapi.LeaveResult{Unheard: p.d.unheard}, err
+	result := httpapi.LeaveResult{Unheard: p.d.unheard}
+	if p.d.stays {
+		result.Stays = &httpapi.LastServer{Datacenter: p.d.settings.Node.Datacenter, Federated: len(p.d.pools.Datacenters()) > 1}
+	}
+	return result, err
 }
 
 // Self returns the agent's description for /v1/agent/self, with secrets redacted.

@@ -79,6 +79,14 @@ func (s agentAPI) configuration(http.ResponseWriter, *http.Request) (any, error)
 
 type LeaveResult struct {
 	Unheard bool // no server learned of the leave, so the node stays in the catalog
+	// Stays is set if the agent is a server that has stopped, but is still a member, because no other server has taken over its data.
+	Stays *LastServer `json:",omitempty"`
+}
+
+// LastServer describes the datacenter of a server that has stayed a member.
+type LastServer struct {
+	Datacenter string
+	Federated  bool // there are other datacenters
 }
 
 // leave makes the agent leave. The response is empty, as in Consul, unless the client asks for JSON.

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
+	"consul.internal/httpapi"
 	"consul.internal/internal/shell"
 )
 
@@ -64,15 +65,19 @@ func leaveCommand(a *command.App) *command.Command {
 			`To remove a dead node, use "consul force-leave ` + shell.Args(word) + `".`
 	}
 	return c.DoWithClient(func(client *api.Client) error {
-		var result struct{ Unheard bool }
+		var result httpapi.LeaveResult
 		client.AddHeader("Accept", "application/json")
 		if _, err := client.Raw().Write("/v1/agent/leave", nil, &result, nil); err != nil && err != io.EOF { // see reloadCommand
 			return command.Failure("Error leaving the cluster: %s", err)
 		}
-		if result.Unheard {
+		switch {
+		case result.Stays != nil:
+			sayStays(c, result)
+			return nil
+		case result.Unheard:
 			c.Say("The agent has stopped, but no server heard that it left. Its services leave DNS when a\n" +
 				"leader finds it silent. Its node stays in the catalog as critical for reconnect_timeout.")
-		} else {
+		default:
 			c.Say("Graceful leave complete")
 		}
 		if own := c.PackagedAgent(); own != nil {
@@ -83,6 +88,22 @@ If other machines still need this machine's invitation, add -keep-invitation.`, 
 		}
 		return nil
 	})
+}
+
+// sayStays explains the leave of a server that has found no other server to take over its data.
+func sayStays(c *command.Command, result httpapi.LeaveResult) {
+	if !result.Unheard {
+		c.Say("Graceful leave complete")
+	}
+	c.Say("The server has stopped. It stays a member of %s, because other agents run there and no other server has taken over its data.\n"+
+		"DNS keeps their last known answers until it runs again.", result.Stays.Datacenter)
+	if result.Unheard {
+		c.Say("Its own services stay in those answers, because no leader has removed them.")
+	}
+	if result.Stays.Federated {
+		c.Say("To retire the whole site, stop its agents, and run this in another datacenter:\n    consul federation forget %s",
+			shell.Args(result.Stays.Datacenter))
+	}
 }
 
 func keygenCommand(a *command.App) *command.Command {
