@@ -2,6 +2,7 @@ package view_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/model/catalog"
@@ -58,6 +59,7 @@ func TestMirrorAwaitsReturnOfOwnNode(t *testing.T) {
 					want(t, "a second after the outage", say(m, t, "web"), kept)
 					c.then(t, s, m)
 					time.Sleep(100 * time.Millisecond)
+					synctest.Wait()
 				}
 				want(t, "in the end", say(m, t, "web"), current)
 

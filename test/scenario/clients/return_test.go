@@ -3,6 +3,7 @@ package clients_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"consul.internal/test/lab"
@@ -24,6 +25,7 @@ func TestOwnServiceStaysWhenPartitionEnds(t *testing.T) {
 			s.Mend("c", "fra")
 			began := time.Now()
 			for got := ""; got != "NOERROR "+client.IP; time.Sleep(10 * time.Millisecond) {
+				synctest.Wait() // look only when the agents have finished this instant
 				got = client.Ask("web.service")
 				if !strings.HasSuffix(got, client.IP) || time.Since(began) > 5*time.Second {
 					s.T.Fatalf("round %d: %v after the partition, web is %q, want its instance, and no mark after 5 s", round, time.Since(began), got)
