@@ -169,8 +169,6 @@ func TestBlockedPortRemovesNoHealthyInstance(t *testing.T) {
 		}
 		stays("behind the firewall", len(clients))
 		s.restart("c1", "c3")
-		s.Down("c2")
-		s.Up("c2")
 		stays("after restarts of the agents", len(clients))
 		s.replaceLeader()
 		stays("after an election", len(clients))

@@ -119,13 +119,14 @@ func (s *site) send(key, request string) string {
 	return body
 }
 
-// restart stops agents without a leave, and starts them again.
+// restart stops agents as SIGUSR2 does, and starts them again.
 func (s *site) restart(keys ...string) {
 	s.T.Helper()
 	for _, key := range keys {
+		s.Nodes[key].AnnounceRestart(s.T.Context())
 		s.Must(s.Stop(s.Nodes[key]))
+		s.Up(key)
 	}
-	s.Up(keys...)
 }
 
 // serves returns a Look that an agent's current answer for web has exactly the given machines.
