@@ -31,7 +31,7 @@ func (s *Server) AdoptNodes(ctx context.Context) {
 		}
 		if !warned {
 			s.Log.Warn("this datacenter has been renamed; tokens, policies and certificates for the former name do not work here. "+
-				"Follow docs/guides/rename.md, or set \"datacenter\" back if this is a mistake",
+				"Follow docs/guides/rename.md",
 				zap.String("former", former), zap.String("datacenter", s.Config.Datacenter))
 		}
 		for part := range slices.Chunk(ops, kv.MaxOps) {

@@ -98,7 +98,8 @@ var (
 	ServerOfOtherDatacenter = Problem{
 		Code: "server-of-other-datacenter", Topic: "servers", Severity: Degraded,
 		Meaning: "A server of the cluster is configured with another datacenter than the others.",
-		Remedy:  do("give {SERVER} the datacenter of the other servers, and restart it; during a rename, go on with docs/guides/rename.md"),
+		Remedy: do("during a rename, go on with docs/guides/rename.md; otherwise give {SERVER} the datacenter of the other servers, " +
+			"set former_datacenter there to its present one, and restart it"),
 	}
 	RestoredBesideCluster = Problem{
 		Code: "restored-beside-cluster", Topic: "servers", Severity: Degraded,

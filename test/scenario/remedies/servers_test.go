@@ -223,10 +223,10 @@ func serverHasSlip(t *testing.T, r *record) {
 			o.Nodes["1s3"].Args = append(o.Nodes["1s3"].Args, flags...)
 			o.run("1s3", restartAgent)
 		}
-		restartWith("-datacenter=dc2")
+		restartWith("-datacenter=dc2", `-hcl=former_datacenter = "dc1"`) // a rename that was meant for another site
 		time.Sleep(10 * time.Second)
 		o.sees("1s1", "server-of-other-datacenter", "1s3", `"dc2"`).says("give 1s3 the datacenter of the other servers")
-		restartWith("-datacenter=dc1")
+		restartWith("-datacenter=dc1", `-hcl=former_datacenter = "dc2"`)
 		o.await("1s1", "the removal of the wrong name, as in the guide", func(r *situation.Report) bool {
 			o.try("1s1", "consul federation forget dc2")
 			return r.Datacenters == 0
