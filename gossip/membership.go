@@ -38,7 +38,7 @@ func (p *Pool) Join(ctx context.Context, addrs []string, ignoreOld bool) (int, e
 	if len(there) == 0 {
 		return 0, fault.With(fault.Unavailable, errors.Join(errs...))
 	}
-	if len(there) > 1 && p.beforeJoin != nil {
+	if p.beforeJoin != nil {
 		p.beforeJoin(ctx, there)
 	}
 	type result struct {

@@ -135,7 +135,7 @@ func TestHomeFileHasNoCredentials(t *testing.T) {
 func TestEnrolledAgentTakesTrustedHome(t *testing.T) {
 	h := newHome(Config{}, Deps{Enrolment: &ledger{server: "b"}})
 	for _, step := range []struct{ server, cluster, want string }{{"a", "X", ""}, {"b", "Y", "Y"}, {"b", "Z", "Y"}} {
-		h.admits(gossip.Member{Name: step.server, Tags: map[string]string{gossip.TagCluster: step.cluster}}, false)
+		h.admits(gossip.Member{Name: step.server, Tags: map[string]string{"role": RoleServer, gossip.TagCluster: step.cluster}}, false)
 		if h.cluster() != step.want {
 			t.Errorf("after %s of %s, the home is %q, want %q", step.server, step.cluster, h.cluster(), step.want)
 		}

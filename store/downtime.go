@@ -148,6 +148,9 @@ func (r *rejoin) askPeers(n *node) []rejoinPeer {
 		}
 		peers = append(peers, p)
 	}
+	for _, c := range r.s.deps.Outsiders(r.s.ctx) { // one of them may have replaced this cluster
+		peers = append(peers, rejoinPeer{Candidate: c})
+	}
 	slices.SortFunc(peers, func(a, b rejoinPeer) int { return strings.Compare(a.Name, b.Name) })
 	return peers
 }

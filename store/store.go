@@ -48,6 +48,8 @@ type Deps struct {
 	Address func(id raft.ServerID) (string, bool)
 	// Pool returns all servers of the datacenter, this one included, whatever their status.
 	Pool func() []Candidate
+	// Outsiders returns the running servers of other clusters that have lately tried to join the pool.
+	Outsiders func(context.Context) []Candidate
 	// MemberName returns the name of the gossip member with a node ID, whatever its role and status, or "".
 	MemberName func(id string) string
 	// Peers makes RPCs to the other servers.

@@ -20,6 +20,7 @@ func withStubs(cfg Config, d Deps) Deps {
 		Pool:       func() []Candidate { return []Candidate{self} },
 		Peers:      noPeers{},
 		MemberName: func(string) string { return "" },
+		Outsiders:  func(context.Context) []Candidate { return nil },
 		Demote:     func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) { return nil, errAlone },
 		Forget:     func(Candidate) {},
 	})

@@ -77,6 +77,7 @@ func Store(cfg store.Config, d store.Deps) store.Deps {
 		Feed:       func(changefeed.Batch) {},
 		Address:    func(store.ServerID) (string, bool) { return "", false },
 		Pool:       func() []store.Candidate { return []store.Candidate{self} },
+		Outsiders:  func(context.Context) []store.Candidate { return nil },
 		Peers:      noPeers{},
 		MemberName: func(string) string { return "" },
 		Demote:     func(context.Context, *rpc.RaftDemoteRequest) (*rpc.RaftDemoteReply, error) { return nil, errAlone },

@@ -244,7 +244,7 @@ func TestAutoEncrypt(t *testing.T) {
 		leafOf(c, c1, s1, "after-expiry", secret)
 
 		c.Must(c.Stop(s1), os.RemoveAll(s1.Dir()), c.Start(s1))
-		_, err = s1.Pools.LAN().Join(t.Context(), []string{c1.IP})
+		_, err = s1.Pools.Join(t.Context(), []string{c1.IP}, false)
 		c.Must(err)
 		leafOf(c, c1, s1, "in-a-new-cluster", secret)
 	})
