@@ -70,6 +70,8 @@ type Search struct {
 	// Incomplete reports whether to keep joining RetryJoin even though other members are alive, for
 	// example because they are all in the local datacenter. Optional.
 	Incomplete func() bool
+	// Strangers returns a test for the agents that must not be joined although RetryJoin leads to them, or nil if all may. Optional.
+	Strangers func() func(MemberList) bool
 	// Thorough makes the Joiner exchange state with a few more members after the first successful join; Pool.ExchangeWithOthers
 	// explains why.
 	Thorough bool
@@ -224,7 +226,7 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	}
 	n := 0
 	if len(targets) > 0 {
-		n, err = j.pool.Join(ctx, targets, true)
+		n, err = j.joinUnlessStrangers(ctx, targets)
 	} else if own || len(j.RetryJoin) == 0 {
 		err = nil // RetryJoin lists only this agent
 	}

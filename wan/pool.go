@@ -74,7 +74,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	p.AgentPool, err = gossip.NewAgentPool(cfg.gossip(), pool,
 		gossip.Resolver{Port: cfg.port(), Lookup: deps.Lookup, Expand: deps.Expand},
 		gossip.Search{
-			Kind: "WAN", Self: cfg.name(), Retry: cfg.Retry, Incomplete: p.isolated, Thorough: true,
+			Kind: "WAN", Self: cfg.name(), Retry: cfg.Retry, Incomplete: p.isolated, Strangers: p.strangers, Thorough: true,
 		})
 	return p, err
 }
@@ -143,6 +143,21 @@ func (p *Pool) recognizes(name string, found gossip.MemberList) bool {
 		return m.Tags["dc"] == own && ownCluster != "" && m.Tags[gossip.TagCluster] != "" && m.Tags[gossip.TagCluster] != ownCluster
 	}
 	return found.Self.Name == name && dc != own && !slices.ContainsFunc(found.Alive, isRival)
+}
+
+// strangers is gossip.Search.Strangers. The first join trusts retry_join_wan. Later, a server of a known datacenter must be one that
+// this server remembers, or belong to the known cluster. Any other has merely got a former server's address.
+func (p *Pool) strangers() func(gossip.MemberList) bool {
+	if len(p.known.list(func(remoteServer) bool { return true })) == 0 {
+		return nil
+	}
+	return func(found gossip.MemberList) bool {
+		var expected string
+		if _, known := p.known.get(found.Self.Name); known || p.choices.get(found.Self.Tags["dc"]).Cluster == "" {
+			expected = found.Self.Name
+		}
+		return !p.recognizes(expected, found)
+	}
 }
 
 // isolated reports whether the pool has no live server in a remote datacenter. Local servers do

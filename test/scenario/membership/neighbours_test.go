@@ -218,6 +218,26 @@ func TestNeighbourStaysOutOfFederation(t *testing.T) {
 	})
 }
 
+// The remote datacenter goes on trying its retry_join_wan, which leads to staging's server now.
+func TestRetryJoinWANLeavesNeighbourAlone(t *testing.T) {
+	withStaging(t, []setup{plain}, func(s *site) {
+		flags := []string{"-datacenter=ams", "-retry-join-wan=" + s.Nodes["fra1"].IP}
+		s.Up(s.Add(lab.Spec{Key: "ams1", Server: true, Expect: 1, Flags: flags}).Key)
+		remote := s.answers("ams1", "web.service.fra", "c1")
+		s.Eventually(lab.Recovery, "ams has the site's names", remote)
+		s.stop("fra1", "st1")
+		s.rotate("fra1", "st1")
+		s.Up("st1")
+		apart := s.areApart([]string{"fra1", "ams1"}, []string{"st1"})
+		s.Consistently(2*time.Minute, "staging has the address", apart)
+		s.Up("fra1")
+		s.Eventually(time.Minute, "ams has the site's names again", remote, apart)
+		s.restart("ams1")
+		s.Consistently(2*time.Minute, "ams has restarted with its former file", apart)
+		s.Now("ams has found the site again", remote)
+	})
+}
+
 func TestJoinOfNeighbourIsRefused(t *testing.T) {
 	withStaging(t, byHand, func(s *site) {
 		for _, pair := range [][2]string{{"fra1", "st1"}, {"c1", "sc1"}, {"c1", "st1"}, {"st1", "c1"}} {
