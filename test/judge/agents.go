@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -59,7 +60,7 @@ func (w *world) handWritten(m *machine) []string {
 	args := []string{"-node=" + m.node, "-datacenter=" + m.DC.String()}
 	for _, s := range w.where(func(s *machine) bool { return s.Server && s != m }) {
 		if s.DC == m.DC {
-			args = append(args, "-retry-join="+s.ip)
+			args = append(args, "-retry-join="+cmp.Or(m.repointed, s.ip))
 		} else if m.Server && !w.linked(m) && !w.linked(s) {
 			args = append(args, "-retry-join-wan="+s.ip)
 		}
@@ -91,7 +92,7 @@ func (w *world) handWritten(m *machine) []string {
 				dns = %q
 				%s
 			}
-		}`, dc1, w.layout.Replicates || (m.DC != dc1 && w.copies[m.DC]), rootToken, m.token, serverTokens))
+		}`, dc1, w.layout.Replicates || (m.DC != dc1 && w.copies[m.DC]), rootToken, cmp.Or(m.outdatedToken, m.token), serverTokens))
 }
 
 // load reads the configuration of a machine.

@@ -15,25 +15,31 @@ import (
 )
 
 // This file runs the machines beside those of the layout: extra machines, former servers, rehearsals and copies. No fault picks
-// them, and package model does not judge their answers. Each shares the cuts of a neighbour instead.
+// them, and package model does not judge their answers. Each shares the cuts of its anchor, which is a machine of the layout.
 
 // newAside connects an empty machine.
-func (w *world) newAside(name string, neighbour *machine) *machine {
-	w.asides++
-	m := &machine{Agent: model.Agent{Name: name, DC: neighbour.DC}, index: len(w.machines) + w.asides, node: name, home: name}
-	m.nic.Store(new(netip.AddrFrom4([4]byte{10, 0, byte(100 + w.asides>>8), byte(w.asides)})))
-	w.placeBeside(m, neighbour)
+func (w *world) newAside(name string, anchor *machine) *machine {
+	m := w.unpluggedAside(name, anchor.DC)
+	w.placeBeside(m, anchor)
 	return m
 }
 
-func (w *world) placeBeside(m, neighbour *machine) {
+// unpluggedAside returns an empty machine, whose interface has an address that none has had.
+func (w *world) unpluggedAside(name string, dc model.Datacenter) *machine {
+	w.asides++
+	m := &machine{Agent: model.Agent{Name: name, DC: dc}, index: len(w.machines) + w.asides, node: name, home: name}
+	m.nic.Store(new(netip.AddrFrom4([4]byte{10, 0, byte(100 + w.asides>>8), byte(w.asides)})))
+	return m
+}
+
+func (w *world) placeBeside(m, anchor *machine) {
 	m.ip = m.nic.Load().String()
 	m.host = w.net.Host(m.ip)
 	m.host.Up()
 	w.change(func() {
 		w.beside = append(w.beside, m)
-		neighbour.beside = append(neighbour.beside, m.ip)
-		w.wireAll(neighbour)
+		anchor.beside = append(anchor.beside, m.ip)
+		w.wireAll(anchor)
 	})
 }
 

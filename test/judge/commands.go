@@ -122,9 +122,10 @@ func (w *world) leave(m *machine) undo {
 	w.departed[m.DC] = true
 	w.noteAstray(m.DC)
 	leave := func(m *machine) {
+		stays := m.Server && len(w.servers(m.DC)) == 1 && m.agent.Pools.Others() > 0
 		w.change(func() {
 			m.departing = true
-			if w.removed[m.DC] >= len(w.servers(m.DC)) { // a datacenter ends with the leave of its last server
+			if w.removed[m.DC] >= len(w.servers(m.DC)) && !stays { // a datacenter can end with the leave of its last server
 				w.forgotten[m.DC], w.mayReturn[m.DC] = true, true
 			}
 		})

@@ -179,7 +179,7 @@ func (c *conversion) relocate(as *machine) {
 // checkDeparture checks that the datacenter of a stopped agent drops its instance of a service, and then its node.
 func (c *conversion) checkDeparture(m *machine, service string, instance netip.Addr) {
 	c.by(G6, c.now()+departureLimit, func() error {
-		if err := c.allGive(m.DC, service, instance, false); err != nil {
+		if err := allGive(c.world, m.DC, service, instance, false); err != nil {
 			return fmt.Errorf("%s runs in another datacenter, but %w", m.node, err)
 		}
 		return nil
@@ -195,7 +195,7 @@ func (c *conversion) checkDeparture(m *machine, service string, instance netip.A
 // isServing returns an error unless the datacenter of the converted agent gives out its service.
 func (c *conversion) isServing() error {
 	m := c.converted
-	return c.allGive(m.DC, m.node+"."+extraService, *m.nic.Load(), true)
+	return allGive(c.world, m.DC, m.node+"."+extraService, *m.nic.Load(), true)
 }
 
 // isListedAsServer returns an error unless the catalog has, or else lacks, the service "consul" on the machine. No answer may give it
@@ -210,12 +210,12 @@ func (c *conversion) isListedAsServer(want bool) error {
 	if want {
 		return nil
 	}
-	return c.allGive(m.DC, catalog.ServiceConsul, *m.nic.Load(), false)
+	return allGive(c.world, m.DC, catalog.ServiceConsul, *m.nic.Load(), false)
 }
 
 // allGive returns an error unless the running agents of a datacenter have, or else lack, an address in their answers for a service.
-func (c *conversion) allGive(dc model.Datacenter, service string, addr netip.Addr, want bool) error {
-	for _, m := range c.where(func(m *machine) bool { return m.DC == dc && !m.busy }) {
+func allGive(w *world, dc model.Datacenter, service string, addr netip.Addr, want bool) error {
+	for _, m := range w.where(func(m *machine) bool { return m.DC == dc && !m.busy }) {
 		a := model.Answer{Name: &model.Name{Text: fmt.Sprintf("%s.service.%s.consul.", service, dc)}}
 		if err := dig(m.agent, &a); err != nil || a.Failed || slices.Contains(a.Addrs, addr) != want {
 			return fmt.Errorf("%s answers %s with %v (error: %v); want %s in it: %t", m, a.Name.Text, &a, err, addr, want)

@@ -27,6 +27,9 @@
 // Four episodes change addresses and roles (G6). Servers exchange their addresses (exchanges.go). Empty servers wait beside a survivor
 // (replacements.go). A client agent restarts in another datacenter, and a server restarts as a client agent (conversions.go).
 //
+// Four episodes let a datacenter meet a second cluster of the same name, from which it must stay apart (neighbour.go,
+// neighbour_steps.go). Five others take ordinary steps that must give no wrong answer, such as the leave of an only server (slips.go).
+//
 // A third of the plans with several datacenters give one of them a far or a narrow uplink, and begin with calls across it (paths.go).
 //
 // Some writers rename objects and move nodes under running drains (renames.go). Two programs in each datacenter contend for a lock

@@ -85,9 +85,9 @@ func extraDefinition(ip, tag string) string {
 }
 
 // newExtra connects a machine that has only a key.
-func (w *world) newExtra(role trust.Role, neighbour *machine) *extra {
-	name := fmt.Sprintf("%s-x%d", neighbour.DC, len(w.enrolment.extras)+1)
-	x := &extra{machine: w.newAside(name, neighbour), role: role, key: w.newKey(), invitedIn: w.rounds}
+func (w *world) newExtra(role trust.Role, anchor *machine) *extra {
+	name := fmt.Sprintf("%s-x%d", anchor.DC, len(w.enrolment.extras)+1)
+	x := &extra{machine: w.newAside(name, anchor), role: role, key: w.newKey(), invitedIn: w.rounds}
 	x.Server = role.FoundsSite()
 	if x.Server {
 		w.changesServers(x.site())

@@ -1,6 +1,8 @@
 package judge
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,14 +32,33 @@ func (w *world) watchFindings(repaired time.Duration) {
 // noFindings returns an error if an agent has a finding about its set-up.
 func (w *world) noFindings() (all error) {
 	for _, m := range w.active() {
-		var setup condition.Setup
-		reply := request(w.t.Context(), m.agent, mayAll.secret(), http.MethodGet, situation.SetupPath, nil)
-		if err := json.Unmarshal(reply.Body.Bytes(), &setup); reply.Code != http.StatusOK || err != nil {
-			return fmt.Errorf("%s answers %d for its set-up: %.200s", m, reply.Code, reply.Body)
+		setup, err := setupOf(w.t.Context(), m)
+		if err != nil {
+			return err
 		}
 		for _, f := range setup.Findings {
 			all = errors.Join(all, fmt.Errorf("%s has the finding %s of %v: %s", m, f.Code, f.Servers, f.Text))
 		}
 	}
 	return all
+}
+
+// setupOf returns what a running agent has found out about its set-up.
+func setupOf(ctx context.Context, m *machine) (setup condition.Setup, _ error) {
+	reply := request(ctx, m.agent, mayAll.secret(), http.MethodGet, situation.SetupPath, nil)
+	if err := json.Unmarshal(reply.Body.Bytes(), &setup); reply.Code != http.StatusOK || err != nil {
+		return setup, fmt.Errorf("%s answers %d for its set-up: %.200s", m, reply.Code, reply.Body)
+	}
+	return setup, nil
+}
+
+// hasFinding returns an error unless a running agent has a finding about its set-up with a code.
+func hasFinding(ctx context.Context, m *machine, code condition.Code) error {
+	setup, err := setupOf(ctx, m)
+	for _, f := range setup.Findings {
+		if f.Code == code {
+			return nil
+		}
+	}
+	return cmp.Or(err, fmt.Errorf("%s has the findings %+v, want %s", m, setup.Findings, code))
 }

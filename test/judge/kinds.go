@@ -30,6 +30,7 @@ func twoTrusted(l *Layout) bool   { return len(l.trusted()) > 1 }
 func threeTrusted(l *Layout) bool { return len(l.trusted()) > 2 }
 func twoUnlinked(l *Layout) bool  { return len(l.unlinked()) > 1 }
 func hasLarge(l *Layout) bool     { return len(l.large()) > 0 }
+func hasSmall(l *Layout) bool     { return slices.Contains(l.Servers, 1) }
 func linked(l *Layout) bool       { return len(l.Linked) > 0 }
 func encrypted(l *Layout) bool    { return l.Encrypted }
 func unlinked(l *Layout) bool     { return !linked(l) }
@@ -158,6 +159,15 @@ func lifeKinds() []kind {
 		{replacementsWait, episode, 2, largeUnasked, whole(replaceBeforeRecovery)},
 		{clientChangesSite, episode, 2, twoUnlinked, whole(moveClient)},
 		{serverBecomesClient, episode, 2, hasLarge, whole(demoteServer)},
+		{addressReused, episode, 2, nil, whole(reuseAddress)},
+		{neighboursExchange, episode, 2, nil, whole(exchangeWithNeighbour)},
+		{clientRepointed, episode, 2, unenrolled, whole(repointClient)},
+		{clientChangesCluster, episode, 2, unenrolled, whole(moveToNeighbour)},
+		{onlyServerLeaves, episode, 2, hasSmall, whole(leaveAsOnlyServer)},
+		{datacenterMistaken, episode, 1, unenrolled, whole(mistakeDatacenter)},
+		{"token set by command", episode, 1, unenrolled, whole(setTokenByCommand)},
+		{"client copied", episode, 1, unenrolled, whole(copyClient)},
+		{"check fails behind a firewall", episode, 1, nil, whole(failBehindFirewall)},
 		{"client removed during a wait", episode, 1, unwaited, whole((*world).removeDuringWait)},
 	}
 }
@@ -200,6 +210,12 @@ const (
 	replacementsWait     = "replacements wait for a survivor"
 	clientChangesSite    = "client restarts in another datacenter"
 	serverBecomesClient  = "server restarts as a client"
+	addressReused        = "neighbour reuses an address"
+	neighboursExchange   = "addresses exchanged with the neighbour"
+	clientRepointed      = "client repointed at the neighbour"
+	clientChangesCluster = "client moves to the neighbour"
+	onlyServerLeaves     = "only server leaves"
+	datacenterMistaken   = "server restarts without its datacenter"
 )
 
 // rareKinds names the steps that lead straight to a rare event, such as a rebuild, a promotion, a new root or a rename.
@@ -211,6 +227,7 @@ func rareKinds() []string {
 		rootReplaced, rootMissed, "agent renamed", minorityPutBack, leavesDuringRestarts,
 		majorityLost, recoveryAbandoned, recoveryDrill,
 		addressesExchanged, replacementsWait, clientChangesSite, serverBecomesClient,
+		addressReused, neighboursExchange, clientRepointed, onlyServerLeaves,
 	}
 }
 

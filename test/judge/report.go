@@ -19,6 +19,7 @@ type Promise string
 
 const (
 	G3          Promise = "G3"          // a datacenter that is cut off keeps its names, however long
+	G4          Promise = "G4"          // a failing check reaches the answers
 	G5          Promise = "G5"          // an acknowledged write survives, and a compare-and-set has one winner
 	G6          Promise = "G6"          // there is one cluster, whatever happens to addresses and roles
 	G11         Promise = "G11"         // the cluster recovers by itself

@@ -118,6 +118,8 @@ type machine struct {
 
 	args          []string // at the last start
 	awaitsRestart bool     // a reload may have left a change for the next one
+	repointed     string   // the address that its retry_join has instead of those of its servers; optional
+	outdatedToken string   // the DNS token in its files, if a command has replaced that; optional
 
 	movedIn, renamedIn int // the last rounds in which it got another address and another name
 
