@@ -30,9 +30,9 @@ func (l *Local) NoteDeniedHeartbeat(checkID string) {
 func (s *state) health(services []catalog.ServiceHash) []catalog.LocalHealth {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	ids := map[catalog.ServiceHash]string{catalog.HashService(""): ""}
-	for id := range s.services {
-		ids[catalog.HashService(id)] = id
+	ids := map[catalog.ServiceHash]string{catalog.NodeHash: ""}
+	for id, e := range s.services {
+		ids[catalog.HashService(e.service)] = id
 	}
 	report := make([]catalog.LocalHealth, len(services))
 	for i, hash := range services {

@@ -23,13 +23,14 @@ func TestHealthNeedsAResult(t *testing.T) {
 		"failed beside one not run": {[]*checkEntry{{check: critical}, {check: critical, unchecked: true}}, catalog.LocalFailed},
 	} {
 		s := newState(new(catalog.Node), 0, nil, nil)
-		s.services["Web"], s.byService["Web"] = new(serviceEntry), map[string]*checkEntry{}
+		s.services["Web"], s.byService["Web"] = &serviceEntry{service: &catalog.Service{ID: "Web", Port: 80}}, map[string]*checkEntry{}
 		for i, e := range c.checks {
 			s.byService["Web"][string(rune('a'+i))] = e
 		}
-		got := s.health([]catalog.ServiceHash{catalog.HashService("web"), catalog.HashService(""), catalog.HashService("other")})
+		web, moved := &catalog.Service{ID: "web", Port: 80}, &catalog.Service{ID: "web", Port: 81}
+		got := s.health([]catalog.ServiceHash{catalog.HashService(web), catalog.NodeHash, catalog.HashService(moved)})
 		if got[0] != c.want || got[1] != catalog.LocalHealthy || got[2] != catalog.LocalGone {
-			t.Errorf("%s: health of web, the node and another service = %v, want %d, healthy and gone", name, got, c.want)
+			t.Errorf("%s: health of web, the node and web at another port = %v, want %d, healthy and gone", name, got, c.want)
 		}
 	}
 }
@@ -42,7 +43,7 @@ func TestMarkAfterReconnectIsDeleted(t *testing.T) {
 		l.service(`{"Name":"web","Check":{"TTL":"100h"}}`)
 		l.ttl("service:web", catalog.Critical, "down")
 		time.Sleep(time.Second)
-		l.ReportHealth([]catalog.ServiceHash{catalog.HashService("web")})
+		l.ReportHealth([]catalog.ServiceHash{catalog.HashService(&catalog.Service{ID: "web", Name: "web"})})
 		time.Sleep(time.Second)
 		s.mu.Lock()
 		s.checks["mark"] = &catalog.Check{CheckID: "mark", ServiceID: "web", Status: catalog.Critical}

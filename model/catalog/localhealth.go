@@ -1,6 +1,9 @@
 package catalog
 
-import "hash/fnv"
+import (
+	"fmt"
+	"hash/fnv"
+)
 
 // LocalHealth is what an agent knows about one of its services, or about its node as a whole. The leader asks for it over gossip
 // while the agent reaches no server. The values travel between releases, so they never change.
@@ -17,12 +20,16 @@ const (
 // IsOut reports whether DNS must leave out the instances that h concerns.
 func (h LocalHealth) IsOut() bool { return h == LocalFailed || h == LocalMaintenance || h == LocalGone }
 
-// ServiceHash stands for a service ID in a gossip packet, which has room neither for long IDs nor for many.
+// ServiceHash stands for an instance in a gossip packet, which has room neither for long IDs nor for many.
 type ServiceHash uint64
 
-// HashService returns the hash of a service ID, ignoring case as the catalog does. The empty ID stands for the node.
-func HashService(id string) ServiceHash {
+// NodeHash stands for the node as a whole.
+const NodeHash ServiceHash = 0
+
+// HashService returns the hash of an instance's ID and endpoint. An ID that is registered again elsewhere is another instance, whose
+// health says nothing about the endpoint in the catalog.
+func HashService(s *Service) ServiceHash {
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(Fold(id))) // a hash returns no error
+	_, _ = fmt.Fprintf(h, "%q %q %q %d", Fold(s.ID), Fold(s.Name), s.Address, s.Port) // a hash returns no error
 	return ServiceHash(h.Sum64())
 }

@@ -115,9 +115,14 @@ func (c *Connections) updateMarks(ctx context.Context, m Member, disconnected bo
 	if disconnected {
 		ids = append(ids, markable(node.Services, checks.Checks)...)
 	}
+	byID := map[string]catalog.ServiceHash{"": catalog.NodeHash}
+	for _, s := range node.Services {
+		byID[catalog.Fold(s.ID)] = catalog.HashService(s)
+	}
+	ids = slices.DeleteFunc(ids, func(id string) bool { return id != "" && byID[catalog.Fold(id)] == catalog.NodeHash }) // just removed
 	hashes := make([]catalog.ServiceHash, len(ids))
 	for i, id := range ids {
-		hashes[i] = catalog.HashService(id)
+		hashes[i] = byID[catalog.Fold(id)]
 	}
 	var added, ended []*catalog.Check
 	for i, health := range c.AskHealth(ctx, m, hashes) {
@@ -162,7 +167,7 @@ func newMark(node, serviceID string, health catalog.LocalHealth) *catalog.Check 
 	case catalog.LocalMaintenance:
 		cause = "maintenance has begun"
 	case catalog.LocalGone:
-		cause = "the service is deregistered"
+		cause = "the service is deregistered or has moved"
 	}
 	return &catalog.Check{
 		Node: node, CheckID: id, ServiceID: serviceID, Name: "Report of a disconnected agent", Type: markType, Status: catalog.Critical,

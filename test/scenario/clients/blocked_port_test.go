@@ -105,6 +105,20 @@ func TestFailedInstanceLeavesBehindBlockedPort(t *testing.T) {
 	})
 }
 
+// The catalog has the former endpoint, at which nothing listens any more.
+func TestMovedInstanceStaysOutBehindBlockedPort(t *testing.T) {
+	withSites(t, everySecurity(), 1, 2, func(s *site) {
+		s.send("c1", webWithoutCheck)
+		s.block("c1")
+		s.Eventually(noticeTime, "behind the firewall", s.disconnected(1))
+		s.send("c1", `PUT /v1/agent/service/register {"Name": "web", "Port": 8081}`)
+		s.Eventually(askTime, "web has another port", s.serves("fra1 c2", "c2"))
+		s.Consistently(askTime, "web is healthy there", s.serves("fra1 c2", "c2"))
+		s.unblock("c1")
+		s.Eventually(time.Minute, "the firewall is open", s.serves("fra1 c2", "c1", "c2"), s.critical("c1"))
+	})
+}
+
 func TestEachWayOutWorksBehindBlockedPort(t *testing.T) {
 	withSites(t, everySecurity(), 1, 2, func(s *site) {
 		s.send("c1", webWithoutCheck)
