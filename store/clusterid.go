@@ -114,10 +114,15 @@ func (f raftDeps) resolveClusterID(id string, mint bool) (string, error) {
 	return id, disklog.WriteSealed(path, clusterMagic, clusterFile{ID: id}) // a new ID, or the file was lost or damaged
 }
 
-// DataClusterID is like ClusterID, but also knows the ID of data that are not committed yet, or that await their repair.
+// DataClusterID is like ClusterID, but also knows the ID of data that are not committed yet, or that await their repair. An
+// interrupted bootstrap of several servers is no data, because the others may have founded another cluster; see watchOrphan.
 func (s *Store) DataClusterID() string {
+	n := s.node.Load()
+	if n != nil && n.LastIndex() == 1 && len(n.servers()) > 1 {
+		return s.ClusterID()
+	}
 	id := cmp.Or(s.ClusterID(), s.leadership.getClusterID())
-	if id == "" && s.node.Load() == nil {
+	if id == "" && n == nil {
 		return SavedClusterID(s.cfg.DataDir)
 	}
 	return id
