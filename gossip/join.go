@@ -212,10 +212,12 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	}
 	addrs, err := j.resolve(ctx, discovered, undiscovered)
 	own, unresolved := len(addrs) > 0, err != nil
+	var remembered []Remembered
 	if alone {
 		needless := func(r Remembered) bool { return known[r.At] || slices.Contains(addrs, r.At) }
-		addrs = append(addrs, j.pool.recognizeAny(ctx, slices.DeleteFunc(slices.Clone(j.pool.Previous()), needless))...)
+		remembered = slices.DeleteFunc(slices.Clone(j.pool.Previous()), needless)
 	}
+	rejoin := j.pool.rejoin(ctx, remembered)
 	var targets []string
 	seen := map[netip.AddrPort]bool{}
 	for _, a := range addrs {
@@ -230,8 +232,14 @@ func (j *Joiner) attempt(ctx context.Context) error {
 	} else if own || len(j.RetryJoin) == 0 {
 		err = nil // RetryJoin lists only this agent
 	}
-	j.joined = j.joined || n > 0
 	j.missing = unresolved || n < len(targets)
+	rejoined, m := rejoin(n > 0)
+	for _, at := range rejoined {
+		seen[at] = true
+	}
+	if n += m; n > 0 {
+		j.joined, err = true, nil
+	}
 	alone = j.pool.alone() || j.incomplete()
 	if !alone || !j.missing {
 		j.answered.Store(true)

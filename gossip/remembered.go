@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -52,6 +54,33 @@ func (p *Pool) isStillThere(ctx context.Context, r Remembered) bool {
 	}
 	_, err := p.prober.ping(r.Name, r.At)
 	return err == nil || p.Recognizes(ctx, r)
+}
+
+// rejoin joins remembered members in the background, so that a frozen one delays no other join. The caller must call wait, which returns
+// the recognized addresses and how many of them were joined. If the caller has joined a member itself, wait ends within othersWait.
+func (p *Pool) rejoin(ctx context.Context, all []Remembered) (wait func(hasJoined bool) ([]netip.AddrPort, int)) {
+	ctx, cancel := context.WithCancel(ctx)
+	var addrs []netip.AddrPort
+	var joined int
+	var wg sync.WaitGroup
+	if len(all) > 0 {
+		wg.Go(func() {
+			var targets []string
+			addrs = p.recognizeAny(ctx, all)
+			for _, at := range addrs {
+				targets = append(targets, at.String())
+			}
+			joined, _ = p.Join(ctx, targets, true) // only the failures of retry_join are reported
+		})
+	}
+	return func(hasJoined bool) ([]netip.AddrPort, int) {
+		defer cancel()
+		if hasJoined {
+			defer time.AfterFunc(othersWait, cancel).Stop()
+		}
+		wg.Wait()
+		return addrs, joined
+	}
 }
 
 // recognizeAny returns the addresses for which Recognizes holds. It stops at the first few, because one member leads to the others.
