@@ -32,7 +32,17 @@ const (
 	clockSlack = 2 * time.Minute
 	// rejectedPause is the pause between two questions to a cluster that is too old. A restore or a join there makes it a successor.
 	rejectedPause = 5 * time.Second
+	// peekPerMember times the pool's size is the pause between two reads of a silent server's member list, unless a successor may
+	// have appeared. A firewall can cut off thousands of agents, and each list has all of them.
+	peekPerMember = time.Second
 )
+
+// Answer is what a server says about itself. The durations are 0 for release 0.8.0.
+type Answer struct {
+	Cluster string
+	Age     time.Duration // see Pool.ClusterAge
+	Uptime  time.Duration
+}
 
 // KeepHome announces and saves the agent's cluster, and follows a successor, until ctx is done. It calls changed after a move.
 func (l *ServerList) KeepHome(ctx context.Context, changed func()) {
@@ -146,6 +156,10 @@ func (l *ServerList) askOwnServers(ctx context.Context) bool {
 	h := l.pool.home
 	own, epoch := h.cluster(), h.siteEpoch()
 	_, lastEpoch := h.lastAnswer()
+	isDue := len(l.candidates()) > 0 || time.Since(l.peeked) >= time.Duration(l.pool.Size())*peekPerMember
+	if isDue {
+		l.peeked = time.Now()
+	}
 	var answers atomic.Bool
 	var wg sync.WaitGroup
 	for _, sv := range l.known() {
@@ -153,8 +167,10 @@ func (l *ServerList) askOwnServers(ctx context.Context) bool {
 			continue
 		}
 		wg.Go(func() {
+			cluster := l.identify(ctx, sv).Cluster
+			mayPeek := isDue || cluster != ""
 			// After a rebuild, only the certificate at the server port tells a former server from a present one.
-			if cluster, _ := l.identify(ctx, sv); cluster == own || (l.gossips(ctx, sv) && epoch == lastEpoch) {
+			if cluster == own || (mayPeek && l.gossips(ctx, sv) && epoch == lastEpoch) {
 				answers.Store(true)
 			}
 		})
@@ -165,14 +181,11 @@ func (l *ServerList) askOwnServers(ctx context.Context) bool {
 	return answers.Load()
 }
 
-// identify returns the cluster of a server and its age, or "" if the server does not answer at its server port.
-func (l *ServerList) identify(ctx context.Context, sv Server) (cluster string, age time.Duration) {
+// identify is ServerListDeps.Identify with a time limit.
+func (l *ServerList) identify(ctx context.Context, sv Server) Answer {
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
-	if cluster, age, ok := l.deps.Identify(ctx, sv); ok {
-		return cluster, age
-	}
-	return "", 0
+	return l.deps.Identify(ctx, sv)
 }
 
 // gossips reports whether a live member answers at its gossip port as a server of the agent's cluster. Its replacement may have the
@@ -216,12 +229,16 @@ func (l *ServerList) askAges(ctx context.Context, candidates []gossip.Member) []
 			continue
 		}
 		wg.Go(func() {
-			if cluster, age := l.identify(ctx, sv); cluster == m.Home() {
-				if age == 0 {
-					age = l.uptime(ctx, m.AddrPort())
-				}
-				ages[i], asked[i] = age, time.Now()
+			switch a := l.identify(ctx, sv); {
+			case a.Cluster != m.Home():
+			case a.Age == 0:
+				ages[i] = l.uptime(ctx, m.AddrPort())
+			case l.pool.home.wasHome(a.Cluster):
+				ages[i] = min(a.Age, max(a.Uptime, time.Nanosecond))
+			default:
+				ages[i] = a.Age
 			}
+			asked[i] = time.Now()
 		})
 	}
 	wg.Wait()

@@ -105,7 +105,8 @@ type RaftStatsReply struct {
 	// Survivors names the servers with data that this empty server has met, and without which it founds no empty cluster.
 	Survivors []string `cbor:",omitempty"`
 	// Age is the time since the server has founded its cluster, has seen a restore, or was told to join. Release 0.8.0 sends none.
-	Age time.Duration `cbor:",omitempty"`
+	Age    time.Duration `cbor:",omitempty"`
+	Uptime time.Duration `cbor:",omitempty"` // the time since the server's start
 }
 
 // RaftDemoteRequest asks the leader to permit the repair of a damaged server.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
@@ -25,7 +26,7 @@ func (s *Server) raftStats(_ context.Context, in *rpc.RaftStatsRequest) (*rpc.Ra
 		return nil, err
 	}
 	if out.HasID = s.Store.HasID(in.ID); out.HasID {
-		out.Age = s.deps.ClusterAge()
+		out.Age, out.Uptime = s.deps.ClusterAge(), time.Since(s.started)
 	}
 	return out, nil
 }

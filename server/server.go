@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
@@ -33,6 +34,7 @@ type Server struct {
 	Replicator *replication.Replicator
 	Enrolment  *enrolops.Ops
 
+	started     time.Time
 	deps        Deps
 	streams     map[string]streamHandler
 	coordinates coordinateBuffer
@@ -54,7 +56,7 @@ func New(cfg backend.Config, deps Deps) *Server {
 		Datacenters:   func() []string { return deps.Datacenters.Roster().Known },
 		RemoteServers: deps.RemoteServers,
 	}, deps.Primary)
-	s := &Server{Backend: b, Entries: configops.New(b), deps: deps, streams: map[string]streamHandler{}}
+	s := &Server{Backend: b, Entries: configops.New(b), deps: deps, streams: map[string]streamHandler{}, started: time.Now()}
 	s.Enrolment = enrolops.New(b)
 	s.inquiries = inquiryops.New(b, inquiryops.Deps{
 		Members: deps.Members, Answer: deps.Answer, AskClients: deps.AskClients, Federated: s.federated, Enrolment: s.Enrolment,

@@ -113,6 +113,21 @@ func TestReusedAddressWaitsForItsServer(t *testing.T) {
 	})
 }
 
+// A cloud derives the host name from the address, so the new machine has both of the dead one's.
+func TestReusedAddressAndName(t *testing.T) {
+	withStaging(t, byHand, func(s *site) {
+		s.loseMachine()
+		s.pass(2 * time.Minute)
+		s.stop("st1", "sc1")
+		s.wipe("w")
+		s.setRetryJoin("w", "st1")
+		s.Up("w")
+		s.Consistently(2*time.Minute, "staging is down", s.areApart([]string{"fra1", "c1"}, []string{"w"}))
+		s.Up("st1", "sc1")
+		s.wantApart("w")
+	})
+}
+
 func TestReusedAddressAndReboot(t *testing.T) {
 	withStaging(t, allKinds, func(s *site) {
 		s.Move(s.addClient("t", "st1"), s.loseMachine())
