@@ -13,6 +13,8 @@ import (
 	"consul.internal/lan"
 	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
+	"consul.internal/rpc"
+	"consul.internal/rpc/enroll"
 	"consul.internal/wan"
 )
 
@@ -52,6 +54,11 @@ func (d *Daemon) newPools() *pools.Pools {
 		NewServer:  func() { d.local.SyncNow() },
 		GaveUp:     d.finish,
 		DialGossip: func(ctx context.Context, addr string) (net.Conn, error) { return d.mux.DialGossip(ctx, addr) },
+	}
+	if s.AutoEncrypt.TLS {
+		deps.IdentifyWithoutCertificate = func(ctx context.Context, id, addr string) *rpc.RaftStatsReply {
+			return enroll.Client{Dial: d.mux.DialEnroll}.Identify(ctx, id, addr)
+		}
 	}
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon

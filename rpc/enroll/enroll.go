@@ -27,15 +27,17 @@ const (
 	askTimeout = 10 * time.Second
 )
 
-// request asks for a certificate or, if Sign is nil, for the roots.
+// request asks for a certificate, for the server's cluster, or else for the roots.
 type request struct {
 	Sign        *rpc.CASignRequest
+	Identify    *rpc.RaftStatsRequest `cbor:",omitempty"`
 	Consistency rpc.Consistency
 }
 
 type reply struct {
 	Roots *rpc.CARootsReply
 	Sign  *rpc.CASignReply
+	Stats *rpc.RaftStatsReply `cbor:",omitempty"`
 	Kind  fault.Kind
 	Error string
 }
@@ -51,7 +53,9 @@ func Serve(ctx context.Context, c net.Conn, servers rpc.Caller) error {
 	defer cancel()
 	var out reply
 	var err error
-	if in.Sign == nil {
+	if in.Identify != nil {
+		out.Stats, err = identify(ctx, servers, in.Identify)
+	} else if in.Sign == nil {
 		out.Roots, err = rpc.Call(ctx, servers, rpc.CARoots,
 			&rpc.CARootsRequest{ReadOptions: rpc.ReadOptions{Consistency: in.Consistency}, Create: true})
 	} else if err = checkAgent(in.Sign); err == nil {
@@ -61,6 +65,15 @@ func Serve(ctx context.Context, c net.Conn, servers rpc.Caller) error {
 		out.Kind, out.Error = fault.Of(err), err.Error()
 	}
 	return send(c, out)
+}
+
+// identify returns what gossip shows anyway, with the ages by which a client agent recognizes a successor.
+func identify(ctx context.Context, servers rpc.Caller, in *rpc.RaftStatsRequest) (*rpc.RaftStatsReply, error) {
+	out, err := rpc.Call(ctx, servers, rpc.RaftStats, in)
+	if err != nil || !out.HasID {
+		return nil, err
+	}
+	return &rpc.RaftStatsReply{HasID: true, ClusterID: out.ClusterID, Age: out.Age, Uptime: out.Uptime}, nil
 }
 
 // checkAgent returns an error unless the request asks for the certificate of an agent in the local datacenter.
@@ -99,6 +112,16 @@ func (c Client) Call(ctx context.Context, _ string, in, out any) error {
 		}
 	}
 	return err
+}
+
+// Identify asks the server with a node ID for its cluster. It returns nil if that server does not answer at addr. A cluster that was
+// founded anew has another authority, so it answers a client agent of its predecessor in no other way.
+func (c Client) Identify(ctx context.Context, id, addr string) *rpc.RaftStatsReply {
+	var got reply
+	if c.ask(ctx, addr, request{Identify: &rpc.RaftStatsRequest{ID: id}}, &got) != nil {
+		return nil
+	}
+	return got.Stats
 }
 
 func (c Client) ask(ctx context.Context, addr string, in request, out *reply) error {
