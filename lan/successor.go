@@ -95,6 +95,9 @@ func (l *ServerList) noteHeartbeat() {
 func (l *ServerList) watchCluster(ctx context.Context, mayFollow bool, changed func()) time.Duration {
 	h := l.pool.home
 	l.noteHeartbeat()
+	if slices.ContainsFunc(l.known(), func(sv Server) bool { return sv.Cluster == h.cluster() && sv.Origin != "" }) {
+		h.forgetFormer() // a restore is no accident
+	}
 	if !mayFollow {
 		return contactPause
 	}

@@ -27,7 +27,7 @@ func (l *lab) leave(id string) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrNoSuccessor) {
 		l.t.Fatal(err)
 	}
 	time.Sleep(6 * time.Second) // it answers for a while, and saves the list of servers

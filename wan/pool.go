@@ -146,15 +146,24 @@ func (p *Pool) recognizes(name string, found gossip.MemberList) bool {
 }
 
 // strangers is gossip.Search.Strangers. The first join trusts retry_join_wan. Later, a server of a known datacenter must be one that
-// this server remembers, or belong to the known cluster. Any other has merely got a former server's address.
+// this server remembers, or belong to the known cluster or to its restored copy. A new datacenter must not be at the address of a known
+// server, unless it is that server under a new name. Any other server has merely got a former server's address.
 func (p *Pool) strangers() func(gossip.MemberList) bool {
-	if len(p.known.list(func(remoteServer) bool { return true })) == 0 {
+	known := p.known.list(func(remoteServer) bool { return true })
+	if len(known) == 0 {
 		return nil
 	}
 	return func(found gossip.MemberList) bool {
+		m := gossip.ReadAgent(found.Self)
+		if m.Server == nil {
+			return false // the join reports that
+		}
+		chosen := p.choices.get(m.Server.Datacenter)
+		isRemembered := slices.ContainsFunc(known, func(r remoteServer) bool { return r.Name == m.Name || r.ID == m.ID })
+		hasUsedAddress := slices.ContainsFunc(known, func(r remoteServer) bool { return !r.Left && r.Addr == m.AddrPort() })
 		var expected string
-		if _, known := p.known.get(found.Self.Name); known || p.choices.get(found.Self.Tags["dc"]).Cluster == "" {
-			expected = found.Self.Name
+		if isRemembered || chosen.isRestoredCopy(toClusterServer(m)) || (chosen.Cluster == "" && !hasUsedAddress) {
+			expected = m.Name
 		}
 		return !p.recognizes(expected, found)
 	}

@@ -109,7 +109,7 @@ func (f *Facts) otherCluster(p pool) (l condition.List) {
 	}
 	return condition.List{{
 		Problem: problem, Since: failed[0].Since,
-		Text: fmt.Sprintf("%s stays with its own cluster: in retry_join, %s", f.Node, listContacts(failed)),
+		Text: fmt.Sprintf("two clusters are named %s, and %s stays with its own: in retry_join, %s", f.Datacenter, f.Node, listContacts(failed)),
 	}}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"consul.internal/internal/shell"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/reach"
 )
@@ -116,7 +117,11 @@ func (f *Facts) joinSteps(p pool, c reach.Contact) string {
 		}
 		return steps + "; then restart the agent"
 	case reach.OtherCluster:
-		return "remove that address from " + p.key + ", and restart the agent"
+		steps := "remove that address from " + p.key + ", and restart the agent"
+		if p.key == "retry_join_wan" {
+			steps = fmt.Sprintf(`if that server replaces a lost datacenter, run "consul join -wan %s"; otherwise %s`, shell.Word(c.Address), steps)
+		}
+		return steps
 	case reach.NameTaken:
 		return fmt.Sprintf(`give this agent another node_name than %q, and restart it; if it replaces that agent, stop that one first`, f.Node)
 	case reach.IDTaken:

@@ -3,6 +3,7 @@ package enrolops
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -45,9 +46,9 @@ func (s *Ops) SendBeacons(ctx context.Context) {
 	}
 }
 
-// absentAgents returns the gossip addresses of the client agents that are in the catalog or have failed, but are not alive in
-// the pool. The catalog has no gossip ports, so an agent found only in the catalog is assumed to use the same port as this
-// server.
+// absentAgents returns the gossip addresses of the client agents that are in the catalog, have failed or belong to another
+// cluster, but are not alive in the pool. The catalog has no gossip ports, so an agent found only in the catalog is assumed to use
+// the same port as this server.
 func (s *Ops) absentAgents() (addrs []netip.AddrPort) {
 	var port uint16
 	inPool := map[string]bool{}
@@ -71,5 +72,7 @@ func (s *Ops) absentAgents() (addrs []netip.AddrPort) {
 			addrs = append(addrs, netip.AddrPortFrom(addr, port))
 		}
 	}
-	return addrs
+	addrs = append(addrs, s.pools.Strays()...)
+	slices.SortFunc(addrs, netip.AddrPort.Compare)
+	return slices.Compact(addrs)
 }

@@ -28,6 +28,7 @@ type Pools interface {
 	ForgetDatacenter(datacenter string) error
 	ReadmitDatacenter(datacenter string) error
 	OwnServerAddress() netip.AddrPort
+	Strays() []netip.AddrPort
 	SendBeacon(to netip.AddrPort, payload []byte)
 }
 

@@ -83,7 +83,7 @@ func TestImageFromBeforeFirstStart(t *testing.T) {
 		f.Insist("fra2", "PUT /v1/kv/precious", "yes")
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), os.RemoveAll(f.IdentityDir("fra1")))
 		harness.Must(f.T, identity.Save(f.IdentityDir("fra1"), founder), f.Start(first))
-		wantText(f, "fra2", f.Root, "GET /v1/agent/status", "servers of another cluster are in the pool: fra1")
+		wantText(f, "fra2", f.Root, "GET /v1/agent/status", "a second cluster is named fra")
 		time.Sleep(10 * time.Second) // how long the second cluster runs beside the first
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), f.Start(first))
 		f.Insist("fra1", "GET /v1/kv/precious?stale", "")

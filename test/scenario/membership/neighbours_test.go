@@ -253,6 +253,40 @@ func TestRetryJoinWANLeavesNeighbourAlone(t *testing.T) {
 	})
 }
 
+// A server with a new name gets the address that the remote datacenter has in retry_join_wan.
+func TestRetryJoinWANMeetsNewServer(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"restored", "empty", "of another datacenter"} {
+		t.Run(kind, func(t *testing.T) {
+			withSite(t, []setup{plain}, 1, func(s *site) {
+				ip := s.Nodes["fra1"].IP
+				flags := []string{"-datacenter=ams", "-retry-join-wan=" + ip, `-hcl=service { name = "db" }`}
+				s.Up(s.Add(lab.Spec{Key: "ams1", Server: true, Expect: 1, Flags: flags}).Key)
+				s.Eventually(lab.Recovery, "ams has the site's names", s.answers("ams1", "web.service.fra", "c1"))
+				s.pass(10 * time.Second)
+				n := s.addServer("new1", 1)
+				switch kind {
+				case "restored":
+					s.restoreAtStart("new1", s.backup())
+				case "of another datacenter":
+					n.Args = append(n.Args, "-datacenter=stg")
+				}
+				s.Down("fra1", "c1")
+				s.Nodes["fra1"].AwaitExit()
+				s.pass(2 * time.Minute)
+				s.Move(n, ip)
+				s.Up("new1")
+				if kind != "restored" {
+					s.Consistently(2*time.Minute, "nobody has joined it", s.areApart([]string{"ams1"}, []string{"new1"}))
+					s.Now("the status names the command", s.reports("ams1", "wan-join-fails", "consul join -wan "+ip))
+					s.must("ams1", "PUT /v1/agent/join/"+ip+"?wan=1")
+				}
+				s.Eventually(time.Minute, "the datacenters have met", s.answers("new1", "db.service.ams", "ams1"))
+			})
+		})
+	}
+}
+
 func TestJoinOfNeighbourIsRefused(t *testing.T) {
 	withStaging(t, byHand, func(s *site) {
 		for _, pair := range [][2]string{{"fra1", "st1"}, {"c1", "sc1"}, {"c1", "st1"}, {"st1", "c1"}} {

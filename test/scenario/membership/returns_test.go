@@ -9,7 +9,7 @@ import (
 	"consul.internal/test/lab"
 )
 
-// The only server starts without its volume, and founds an empty cluster. Then the operator mounts the volume.
+// The only server starts twice without its volume, and founds empty clusters. Then the operator mounts the volume.
 func TestClientReturnsFromEmptyCluster(t *testing.T) {
 	t.Parallel()
 	withSite(t, byHand, 1, func(s *site) {
@@ -17,10 +17,12 @@ func TestClientReturnsFromEmptyCluster(t *testing.T) {
 		id, volume := n.ID, n.Dir()+".volume"
 		s.stop("fra1")
 		s.Must(os.Rename(n.Dir(), volume))
-		s.wipe("fra1")
-		s.Up("fra1")
-		s.Eventually(time.Minute, "the client agent follows", s.writes("c1", "empty"))
-		s.stop("fra1")
+		for range 2 {
+			s.wipe("fra1")
+			s.Up("fra1")
+			s.Eventually(time.Minute, "the client agent follows", s.writes("c1", "empty"))
+			s.stop("fra1")
+		}
 		s.Must(os.RemoveAll(n.Dir()), os.Rename(volume, n.Dir()))
 		n.ID = id
 		s.Up("fra1")
@@ -45,24 +47,43 @@ func TestClientReturnsToRecoveredSurvivor(t *testing.T) {
 	})
 }
 
-// The lost server is repaired after the restore, and keeps running with its outdated data.
+// The lost server is switched on with its outdated data, beside its replacement or while that reboots.
 func TestRepairedServerTakesNoClientBack(t *testing.T) {
 	t.Parallel()
-	withSite(t, byHand, 1, func(s *site) {
-		s.addServer("new1", 1, "c1")
-		s.restoreAtStart("new1", s.backup())
-		s.Down("fra1")
-		s.pass(10 * time.Second)
-		s.Up("new1")
-		s.Eventually(time.Minute, "the client agent follows", s.writes("c1", "new"))
-		s.Up("fra1")
-		apart := s.areApart([]string{"c1"}, []string{"fra1"})
-		s.Consistently(time.Minute, "the lost server runs", apart)
-		s.Down("new1")
-		s.Consistently(time.Minute, "the new server reboots", apart)
-		s.Up("new1")
-		s.Eventually(time.Minute, "the client agent has the new data", s.reads("c1", "new"), apart)
-	})
+	for name, tt := range map[string]struct{ restoredAtStart, restoredByCommand, startsBeside bool }{
+		"restored at the start": {restoredAtStart: true},
+		"restored by command":   {restoredByCommand: true},
+		"empty":                 {startsBeside: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, byHand, 1, func(s *site) {
+				backup := s.backup()
+				if s.addServer("new1", 1, "c1"); tt.restoredAtStart {
+					s.restoreAtStart("new1", backup)
+				}
+				s.Down("fra1")
+				s.pass(10 * time.Second)
+				s.Up("new1")
+				s.Eventually(time.Minute, "the client agent follows", s.writes("c1", "new"))
+				if tt.restoredByCommand {
+					s.restoreByCommand("new1", backup)
+					s.Eventually(time.Minute, "after the restore", s.writes("c1", "new"))
+				}
+				if tt.startsBeside {
+					s.Up("fra1")
+				}
+				apart := s.areApart([]string{"c1"}, []string{"fra1"})
+				s.pass(time.Minute)
+				s.Down("new1")
+				if s.pass(10 * time.Second); !tt.startsBeside {
+					s.Up("fra1")
+				}
+				s.Consistently(time.Minute, "the new server reboots", apart)
+				s.Up("new1")
+				s.Eventually(time.Minute, "the client agent has the new data", s.reads("c1", "new"), apart)
+			})
+		})
+	}
 }
 
 // A server loses its power just after it has bootstrapped, and the others found their cluster with a fourth server.

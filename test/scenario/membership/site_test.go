@@ -283,7 +283,7 @@ func (s *site) reports(at string, code condition.Code, text string) lab.Look {
 		body, err := s.request(at, "GET "+situation.Path)
 		var r situation.Report
 		err = errors.Join(err, json.Unmarshal([]byte(body), &r))
-		found := slices.ContainsFunc(r.Findings, func(f situation.Finding) bool { return f.Code == code && strings.Contains(f.Text, text) })
+		found := slices.ContainsFunc(r.Findings, func(f situation.Finding) bool { return f.Code == code && strings.Contains(f.Text+f.Next, text) })
 		return errors.Join(err, lab.Unless(found, "the status at %s is %s, want %s with %q", at, body, code, text))
 	}
 }

@@ -210,6 +210,8 @@ func TestServerThatWasReplacedLeavesNoGap(t *testing.T) {
 
 func TestDatacenterWhoseServersHaveLeft(t *testing.T) {
 	withApp(t, "1s1 2s1 2c1", nil, func(s *lab.Sites, o operator) {
+		s.Down("2c1") // a server stays a member while another agent runs
+		time.Sleep(30 * time.Second)
 		s.Must(s.Leave(s.Nodes["2s1"]))
 		time.Sleep(30 * time.Second)
 		const gap, advice = "dc2 its servers have all left", `"consul federation forget dc2"`
