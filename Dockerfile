@@ -1,5 +1,5 @@
 # An image with the program, certificates of public authorities and no shell.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN make build && mkdir -p /root-of-image/consul/data /root-of-image/consul/config && mkdir -m 0700 /root-of-image/consul/data-snapshots

@@ -74,14 +74,12 @@ func (s *Server) Open(ctx context.Context) error {
 }
 
 // listen adds the server and the listeners of a port to s.
-func (s *Server) listen(ctx context.Context, key string, port Port, handler http.Handler) (err error) {
-	plainTimeout, secureTimeout := s.config().headerTimeouts()
-	server := s.newHTTP(ctx, handler, plainTimeout)
+func (s *Server) listen(ctx context.Context, key string, port Port, handler http.Handler) error {
+	timeout, secureTimeout := s.config().headerTimeouts()
 	if port.Secure {
-		if server, err = s.newHTTPS(ctx, handler, secureTimeout); err != nil {
-			return err
-		}
+		timeout = secureTimeout
 	}
+	server := s.newHTTP(ctx, handler, timeout)
 	s.http = append(s.http, server)
 	for _, addr := range port.Addrs {
 		l, err := s.listenTCP(ctx, addr)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/net/http2"
 
 	"consul.internal/acl"
 	"consul.internal/agent"
@@ -169,13 +168,6 @@ func (s *Server) newHTTP(ctx context.Context, handler http.Handler, begin time.D
 		ConnContext: s.withConn,
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 	}
-}
-
-// newHTTPS is like newHTTP, and adds the HTTP/2 server of x/net.
-func (s *Server) newHTTPS(ctx context.Context, handler http.Handler, begin time.Duration) (*http.Server, error) {
-	server := s.newHTTP(ctx, handler, begin)
-	//lint:ignore SA1019 the copy of this server in Go 1.26 lacks fixes that the module has
-	return server, http2.ConfigureServer(server, nil)
 }
 
 // track is the http.Server.ConnState hook.

@@ -1,7 +1,7 @@
 // The packager, in a module of its own: what it needs is no part of the program.
 module consul.internal/packaging
 
-go 1.26
+go 1.27
 
 tool github.com/goreleaser/nfpm/v2/cmd/nfpm
 

@@ -16,7 +16,7 @@ export NATIVE VERSION LC_ALL=C CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath'
 
 # The newest patch of Go that is known to fix a part which the product uses. Each list of libraries records the version of the build.
 # An older Go downloads that patch through the module proxy.
-patched=go1.26.12 used=$("$go" env GOVERSION)
+patched=go1.27.5 used=$("$go" env GOVERSION)
 if ! printf '%s\n' "$patched" "$used" | sort -C -V; then
 	if GOTOOLCHAIN=$patched "$go" version >/dev/null; then
 		export GOTOOLCHAIN=$patched

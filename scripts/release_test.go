@@ -16,7 +16,7 @@ func TestReleaseWarnsOfOldGo(t *testing.T) {
 	for name, text := range map[string]string{"git": "", "consul": "echo Consul v1", "go": `[ "$1" = env ] && echo "$USED"`} {
 		harness.Must(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text+"\n"), 0o700))
 	}
-	for used, want := range map[string]bool{"go1.26.9": true, "go1.26.11": true, "go1.100.0": false} {
+	for used, want := range map[string]bool{"go1.27.0": true, "go1.27.4": true, "go1.100.0": false} {
 		cmd := exec.Command("./release.sh", filepath.Join(dir, "consul"), dir)
 		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "USED=" + used}
 		out, _ := cmd.CombinedOutput()

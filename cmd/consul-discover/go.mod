@@ -1,6 +1,6 @@
 module consul.internal/cmd/consul-discover
 
-go 1.26.7
+go 1.27
 
 require github.com/hashicorp/go-discover v1.4.0
 

@@ -1,6 +1,6 @@
 # An image with consul-kubernetes. Build it at the top of the repository:
 #   docker build -f cmd/consul-kubernetes/Dockerfile -t consul-kubernetes .
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN make kubernetes

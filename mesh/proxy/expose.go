@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/net/http2"
 
 	"consul.internal/model/definition"
 )
@@ -65,8 +64,6 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.ExposedPath) {
 			forward.ServeHTTP(w, r)
 		}),
 	}
-	//lint:ignore SA1019 the copy of this server in Go 1.26 lacks fixes that the module has
-	_ = http2.ConfigureServer(server, nil) // it fails only for a server with TLS settings
 	_ = server.Serve(&single{Conn: l.accepted, closed: make(chan struct{})})
 }
 

@@ -1,7 +1,7 @@
 package replay
 
 // release is the release of Go that the edits and runtime.go.txt were written for.
-const release = "go1.26"
+const release = "go1.27"
 
 // edit replaces a text in a file of the standard library.
 type edit struct {
@@ -33,6 +33,12 @@ func ticking(file, signature string) edit {
 	return edit{file, 1, signature + " {\n", "//go:noinline\n" + signature + " {\ntick(sys.GetCallerPC())\n"}
 }
 
+// inlinedHash returns an edit with which the fast paths of maps call keyHash instead of their inlined hash functions.
+func inlinedHash(file string) edit {
+	const choice = "if memHashAESImplemented && UseAeshash {\n"
+	return edit{file, 3, choice, "if k := key; true {\nhash = keyHash(typ, unsafe.Pointer(&k), 0)\n} else " + choice}
+}
+
 // edits remove the sources of chance. They call the functions in runtime.go.txt.
 var edits = []edit{
 	// One seeded stream decides between the cases of a select and between timers that are due together.
@@ -41,7 +47,7 @@ var edits = []edit{
 	{"runtime/time.go", 1, "t.rand = cheaprand()", "t.rand = uint32(replayRand())"},
 	{"math/rand/rand.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
 	{"math/rand/v2/rand.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
-	{"hash/maphash/maphash_runtime.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
+	{"hash/maphash/maphash.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
 	{"os/tempfile.go", 1, "runtime_rand runtime.rand\n", "runtime_rand runtime.replayRand\n"},
 
 	// A select starts its timers and joins its channels in the order of their locks, which must not be that of their addresses.
@@ -68,14 +74,14 @@ var edits = []edit{
 	prepend("os/file_posix.go", "func (f *File) Sync() error", "runtime.ReplaySync()"),
 
 	// The order of a map or a sync.Map depends neither on the process nor on addresses.
-	{"runtime/alg.go", 2, "bootstrapRand()", "replayRand()"},
+	{"internal/runtime/maps/runtime.go", 1, "linknamestd bootstrapRand runtime.bootstrapRand\n", "linkname bootstrapRand runtime.replayRand\n"},
 	prepend("runtime/rand.go", "func maps_rand() uint64", "return replayOrder()"),
 	{"internal/runtime/maps/map.go", 5, "typ.Hasher(", "keyHash(typ, "},
 	{"internal/runtime/maps/table.go", 4, "typ.Hasher(", "keyHash(typ, "},
-	{"internal/runtime/maps/runtime.go", 3, "typ.Hasher(", "keyHash(typ, "},
-	{"internal/runtime/maps/runtime_fast32.go", 4, "typ.Hasher(", "keyHash(typ, "},
-	{"internal/runtime/maps/runtime_fast64.go", 4, "typ.Hasher(", "keyHash(typ, "},
-	{"internal/runtime/maps/runtime_faststr.go", 4, "typ.Hasher(", "keyHash(typ, "},
+	{"internal/runtime/maps/runtime.go", 2, "typ.Hasher(", "keyHash(typ, "},
+	inlinedHash("internal/runtime/maps/runtime_fast32.go"),
+	inlinedHash("internal/runtime/maps/runtime_fast64.go"),
+	inlinedHash("internal/runtime/maps/runtime_faststr.go"),
 	{"internal/runtime/maps/runtime.go", 1, "func rand() uint64\n", "func rand() uint64\n" + keyHash},
 	{"internal/sync/hashtriemap.go", 1, "mapType.Hasher\n", "func(p unsafe.Pointer, _ uintptr) uintptr { return keyHash(mapType, p, 0) }\n"},
 	{"internal/sync/hashtriemap.go", 1, "func runtime_rand() uint64\n", "func runtime_rand() uint64\n" + keyHash},

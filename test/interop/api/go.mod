@@ -1,8 +1,8 @@
 module consul.internal/test/interop/api
 
-go 1.26.7
+go 1.27
 
-require github.com/hashicorp/consul/sdk v0.18.2
+require github.com/hashicorp/consul/sdk v0.19.1
 
 require (
 	github.com/davecgh/go-spew v1.1.2-0.20180830191138-d8f796af33cc // indirect

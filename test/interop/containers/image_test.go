@@ -48,7 +48,7 @@ func (e *engine) buildImage() {
 	_, err = lab.Program{Path: "cp"}.Try(t.Context(), harness.Binary(t), filepath.Join(dir, "consul"))
 	lab.Must(t, err)
 	build := []string{"build", "--quiet", "--pull=never", "--layers=false", "--format=docker", "--isolation=chroot", "--tag"}
-	e.do(append(build, "golang:1.26", dir)...)
+	e.do(append(build, "golang:1.27", dir)...)
 	e.do(append(build, "docker.io/library/consul:local", top)...)
 }
 

@@ -1,6 +1,6 @@
 module consul.internal/test/interop/metrics
 
-go 1.26.7
+go 1.27
 
 require consul.internal v0.0.0
 
