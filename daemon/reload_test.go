@@ -55,6 +55,9 @@ func TestReloadClosesHTTPSAndDNS(t *testing.T) {
 				return "", err
 			}
 			defer answer.Body.Close()
+			if (answer.ProtoMajor == 2) != by.ForceAttemptHTTP2 {
+				t.Errorf("the reply to %s uses %s, want HTTP/2: %t", path, answer.Proto, by.ForceAttemptHTTP2)
+			}
 			body, err := io.ReadAll(answer.Body)
 			return strings.Join(strings.Fields(string(body)), ""), err
 		}

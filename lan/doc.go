@@ -15,7 +15,8 @@
 //
 //   - The home of a server with data is the cluster of those data. It never changes.
 //   - Any other agent takes the home of the first server that it meets. An enrolled agent considers only the servers that its ledger
-//     trusts. A client agent saves its home in cluster.json, and a leave forgets it.
+//     trusts. A client agent saves its home in cluster.json. It forgets it with "consul leave", and after a leave by a signal if its
+//     retry_join has changed or is empty.
 //
 // An agent without data moves to another cluster only if that one is a successor (successor.go):
 //

@@ -32,6 +32,7 @@ type savedAnswer struct {
 	Datacenter string
 	RetryJoin  string      // see digest
 	Epoch      trust.Epoch `json:",omitempty"`
+	HasLeft    bool        `json:",omitempty"`
 }
 
 // digest identifies a retry_join, whose items may contain the credentials of a cloud provider.
@@ -94,7 +95,12 @@ func (s savedHome) equals(other savedHome) bool {
 		return false
 	}
 	a, b := s.Answer, other.Answer
-	return a == nil || (near(a.At, b.At) && a.Datacenter == b.Datacenter && a.RetryJoin == b.RetryJoin && a.Epoch == b.Epoch)
+	if a == nil {
+		return true
+	}
+	rest := *a
+	rest.At = b.At
+	return near(a.At, b.At) && rest == *b
 }
 
 func (f *homeFile) isUnsaved() bool {

@@ -118,8 +118,11 @@ func (f *Facts) joinSteps(p pool, c reach.Contact) string {
 		return steps + "; then restart the agent"
 	case reach.OtherCluster:
 		steps := "remove that address from " + p.key + ", and restart the agent"
-		if p.key == "retry_join_wan" {
-			steps = fmt.Sprintf(`if that server replaces a lost datacenter, run "consul join -wan %s"; otherwise %s`, shell.Word(c.Address), steps)
+		switch {
+		case p.key == "retry_join_wan":
+			return fmt.Sprintf(`if that server replaces a lost datacenter, run "consul join -wan %s"; otherwise %s`, shell.Word(c.Address), steps)
+		case !f.Server:
+			return `if this agent belongs to that cluster, list only its servers in retry_join, run "consul leave", and start the agent; otherwise ` + steps
 		}
 		return steps
 	case reach.NameTaken:

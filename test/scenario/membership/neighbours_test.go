@@ -182,6 +182,30 @@ func TestClientMovesToNeighbour(t *testing.T) {
 	}
 }
 
+// A reboot makes a client agent leave. Its retry_join has the address that staging's server has got meanwhile.
+func TestRebootedClientStaysWithItsCluster(t *testing.T) {
+	withStaging(t, byHand, func(s *site) {
+		c1, former := s.Nodes["c1"], s.Nodes["fra1"].IP
+		s.setRetryJoin("c1", former)
+		s.restart("c1")
+		s.pass(10 * time.Second)
+		s.stop("fra1", "st1")
+		s.rotate("fra1", "st1")
+		s.Up("fra1", "st1")
+		s.pass(10 * time.Second)
+		s.wantApart()
+		s.Must(s.Leave(c1))
+		s.Up("c1")
+		s.Consistently(time.Minute, "after the reboot", s.areApart([]string{"c1"}, []string{"st1", "sc1"}))
+		s.Now("the status names the refusal", s.reports("c1", "successor-refused", former))
+
+		s.must("c1", "PUT /v1/agent/leave")
+		s.stop("c1")
+		s.Up("c1")
+		s.wantMoved()
+	})
+}
+
 // The only servers exchange their addresses, which the client agents have in retry_join.
 func TestNeighboursExchangeAddresses(t *testing.T) {
 	for name, tt := range map[string]struct {
