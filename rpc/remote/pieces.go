@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -44,14 +45,23 @@ func needsPieces(encoded []byte) bool {
 // a small one waits for only one.
 type pacedSender struct {
 	codec grpcCodec
-	turn  chan struct{} // semaphore of capacity 1
+	turn  chan struct{}             // semaphore of capacity 1
+	last  atomic.Pointer[time.Time] // when a message has last got the turn
 }
 
-func newPacedSender(c grpcCodec) *pacedSender { return &pacedSender{c, make(chan struct{}, 1)} }
+func newPacedSender(c grpcCodec) *pacedSender {
+	return &pacedSender{codec: c, turn: make(chan struct{}, 1)}
+}
 
 // takesLong reports whether a call must be extended for an encoded message. p is nil if the connection is not paced.
 func (p *pacedSender) takesLong(encoded []byte) bool {
-	return len(encoded) >= large || (p != nil && len(encoded) >= medium && len(p.turn) > 0)
+	return len(encoded) >= large || (p != nil && len(encoded) >= medium && p.isBusy())
+}
+
+// isBusy reports whether a message may have to wait for others. A free turn does not rule that out, because gRPC's buffer takes several.
+func (p *pacedSender) isBusy() bool {
+	last := p.last.Load()
+	return len(p.turn) > 0 || (last != nil && time.Since(*last) < behindPieces)
 }
 
 // send sends msg, and calls progress for each piece.
@@ -82,6 +92,7 @@ func (p *pacedSender) sendInTurn(s messageStream, msg *outgoingMessage) error {
 	case <-ctx.Done():
 		return s.SendMsg(msg) // reports why the stream has ended
 	}
+	p.last.Store(new(time.Now()))
 	release := sync.OnceFunc(func() { <-p.turn })
 	defer release()
 	defer time.AfterFunc(behindPieces, release).Stop()
