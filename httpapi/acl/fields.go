@@ -27,9 +27,9 @@ type tokenFields struct {
 // tokenReplyFields has what a token that was read from Consul, or with ?expanded, has beyond acl.Token.
 type tokenReplyFields struct {
 	fields.Tenancy
-	AuthMethodNamespace, Legacy, ExpandedPolicies, ExpandedRoles fields.Ignored
-	NamespaceDefaultPolicyIDs, NamespaceDefaultRoleIDs           fields.Ignored
-	AgentACLDefaultPolicy, AgentACLDownPolicy, ResolvedByAgent   fields.Ignored
+	AuthMethodNamespace, IDPLogoutURL, Legacy, ExpandedPolicies, ExpandedRoles fields.Ignored
+	NamespaceDefaultPolicyIDs, NamespaceDefaultRoleIDs                         fields.Ignored
+	AgentACLDefaultPolicy, AgentACLDownPolicy, ResolvedByAgent                 fields.Ignored
 }
 
 // cloneFields describes the body of a clone, which may be the original token. As in Consul, only the description is used.

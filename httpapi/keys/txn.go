@@ -3,7 +3,9 @@ package keys
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -170,6 +172,9 @@ func (s txnAPI) ops(r *http.Request) ([]kv.Op, error) {
 	for i, raw := range body {
 		var op txnOp
 		if err := json.Unmarshal(raw, &op); err != nil {
+			if corrupt, ok := errors.AsType[base64.CorruptInputError](err); ok {
+				err = corrupt // Consul's text
+			}
 			return nil, edge.BadRequest(fmt.Sprintf("Failed to parse body: %v", err))
 		}
 		// As in Consul, {} is a no-op. An operation with only unknown fields is an error.

@@ -66,6 +66,9 @@ func (p *jsonParser) syntax(err error) {
 	if syn, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(p.src, &whole)); ok {
 		err = syn
 		at = max(0, min(int(syn.Offset)-1, len(p.src)))
+		for at > 0 && at < len(p.src) && !utf8.RuneStart(p.src[at]) { // the offset is that of the character's end
+			at--
+		}
 		if strings.HasPrefix(syn.Error(), "unexpected end") {
 			at = len(p.src)
 		}

@@ -45,6 +45,7 @@ func TestCloseRefused(t *testing.T) {
 				go func() { _, _ = io.Copy(io.Discard, accepted) }()
 				cfg := s.InternalRPC.Client("")
 				cfg.MaxVersion, cfg.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}
+				cfg.CurvePreferences = []tls.CurveID{tls.X25519, tls.CurveP256}
 				client := tls.Client(near, cfg)
 				expect := func(when string, open bool) {
 					if _, err := client.Write([]byte("x")); (err == nil) != open {

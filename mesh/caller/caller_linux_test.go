@@ -19,15 +19,15 @@ import (
 func TestMatch(t *testing.T) {
 	rules := []Rule{{"web", "web.service", -1}, {"db", "", 1}, {"db", "", 1}, {"a", "a", 2}, {"b", "", 2}, {"box", "/docker/12", -1}}
 	for c, want := range map[Caller]string{
-		{1, "/system.slice/web.service/x"}:   "=web",
-		{1, ""}:                              "=db",
-		{2, "/system.slice/a.service"}:       "=a",
-		{1, "/docker/12/x"}:                  "=box",
-		{2, "/"}:                             `both "a" and "b"`,
-		{0, "/"}:                             "no service",
-		{1, "/docker/123"}:                   "in a container",
-		{1, "/system.slice/docker-1.scope"}:  "in a container",
-		{65534, "/system.slice/web.service"}: "user namespace",
+		{1, "/system.slice/web.service/x"}:            "=web",
+		{1, ""}:                                       "=db",
+		{2, "/system.slice/a.service"}:                "=a",
+		{1, "/docker/12/x"}:                           "=box",
+		{2, "/"}:                                      `both "a" and "b"`,
+		{0, "/"}:                                      "no service",
+		{1, "/docker/123"}:                            "in a container",
+		{1, "/system.slice/docker-1.scope"}:           "in a container",
+		{65534, "/system.slice/web.service"}:          "user namespace",
 		{7, "/user.slice/user@7.service/web.service"}: "unit user@7.service",
 	} {
 		at, err := Match(rules, c)

@@ -183,8 +183,9 @@ func (l successorLab) changedRoles() {
 func (l successorLab) plannedMove() {
 	old, a := l.servers[0], l.found("-restore="+l.backup())
 	pause(l.ctx, watchTime)
-	old.expectExit()
+	process := old.expectExit()
 	old.command(harness.Binary(l.t), "leave")
+	<-process.Done()
 	a.command(harness.Binary(l.t), "join", l.c1.host.Addr().String())
 	l.wantUsing(a, "other")
 }
