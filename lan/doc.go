@@ -16,13 +16,14 @@
 //   - The home of a server with data is the cluster of those data. It never changes.
 //   - Any other agent takes the home of the first server that it meets. An enrolled agent considers only the servers that its ledger
 //     trusts. A client agent saves its home in cluster.json. It forgets it with "consul leave", and after a leave by a signal if its
-//     retry_join has changed or is empty.
+//     name or its retry_join has changed, or the latter is empty.
 //
 // An agent without data moves to another cluster only if that one is a successor (successor.go):
 //
 //  1. The agent has run for FollowWait, and no server of its home has answered for minSilence, or answers when it is asked now.
 //  2. A server of the other cluster reports an age that is no longer than that silence. The age is the time since the server has
-//     founded the cluster, has seen a restore, or was told to join. Each machine measures its own duration, so their clocks may differ.
+//     founded the cluster, has seen a restore, or was told to join. A server that joins takes the age from another one. Each machine
+//     measures its own duration, so their clocks may differ.
 //
 // The age does not count after a "consul join" at the agent, a change of its retry_join, or a rebuild that its ledger has accepted.
 // That exception ends with the next answer of the agent's own servers.

@@ -30,6 +30,7 @@ type savedHome struct {
 type savedAnswer struct {
 	At         time.Time `json:",omitzero"`
 	Datacenter string
+	Node       string      `json:",omitempty"`
 	RetryJoin  string      // see digest
 	Epoch      trust.Epoch `json:",omitempty"`
 	HasLeft    bool        `json:",omitempty"`

@@ -109,6 +109,7 @@ func TestClientRemembersItsHome(t *testing.T) {
 		"leave":                 {func(m *machine) { harness.Must(m.t, m.forget()); m.save() }, ""},
 		"signal":                {(*machine).noteLeave, "X"},
 		"signal and repointing": {func(m *machine) { m.noteLeave(); m.cfg.RetryJoin = []string{"b"} }, ""},
+		"signal and a new name": {func(m *machine) { m.noteLeave(); m.cfg.Identity.Name = "copy" }, ""},
 		"another datacenter":    {func(m *machine) { m.cfg.Identity.Datacenter = "dc2" }, ""},
 		"as an empty server":    {func(m *machine) { m.cfg.Identity.Server = true }, ""},
 		"damaged file":          {func(m *machine) { m.write("cluster.json", `{"ID":"X",`) }, ""},

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/gossip"
+	"consul.internal/internal/boottime"
 	"consul.internal/internal/durable"
 	"consul.internal/internal/sleep"
 )
@@ -49,6 +50,7 @@ func (l *ServerList) KeepHome(ctx context.Context, changed func()) {
 	h, started := l.pool.home, time.Now()
 	var saved time.Time
 	var last homeState
+	var hasAskedAge bool
 	defer func() {
 		l.noteHeartbeat()
 		h.save()
@@ -57,6 +59,9 @@ func (l *ServerList) KeepHome(ctx context.Context, changed func()) {
 		pause := answerInterval
 		if id := h.cluster(); id != "" && !h.isFixed() {
 			pause = l.watchCluster(ctx, time.Since(started) >= FollowWait, changed)
+		}
+		if !hasAskedAge && h.isFixed() && h.age() == boottime.UnknownAge {
+			hasAskedAge = l.askOwnAge(ctx)
 		}
 		if now := h.state(); now != last || time.Since(saved) >= answerInterval || h.file.isUnsaved() {
 			h.save()
@@ -76,6 +81,22 @@ func (l *ServerList) KeepHome(ctx context.Context, changed func()) {
 			return
 		}
 	}
+}
+
+// askOwnAge lets a server that has joined its cluster learn the age, which would otherwise be lost with the last founder. It reports
+// whether another server has answered.
+func (l *ServerList) askOwnAge(ctx context.Context) (answered bool) {
+	h := l.pool.home
+	for id, sv := range l.All() {
+		if id == l.self.ID || sv.Status != gossip.StatusAlive || h.age() != boottime.UnknownAge {
+			continue
+		}
+		if a := l.identify(ctx, sv); a.Cluster == h.cluster() {
+			h.inheritAge(a.Age)
+			answered = true
+		}
+	}
+	return answered
 }
 
 func (p *Pool) announceHome() {

@@ -425,6 +425,25 @@ func TestStoppedClientFollowsRestore(t *testing.T) {
 	})
 }
 
+// The snapshot is restored on a temporary server, which hands the data to the reinstalled one.
+func TestStoppedClientFollowsWithoutFounder(t *testing.T) {
+	t.Parallel()
+	withSite(t, byHand, 1, func(s *site) {
+		s.Must(s.Leave(s.Nodes["c1"]))
+		s.addServer("tmp", 1)
+		s.restoreAtStart("tmp", s.backup())
+		s.Down("fra1")
+		s.wipe("fra1")
+		s.Up("tmp")
+		s.Nodes["fra1"].Args = append(s.Nodes["fra1"].Args, "-bootstrap-expect=0", "-retry-join=tmp")
+		s.Up("fra1")
+		s.Eventually(time.Minute, "the cluster has grown", s.hasVoters("tmp", "fra1"))
+		s.Must(s.Leave(s.Nodes["tmp"]))
+		s.Up("c1")
+		s.wantFollowed("fra1")
+	})
+}
+
 func TestRebootedClientFollowsRestore(t *testing.T) {
 	t.Parallel()
 	withSite(t, byHand, 1, func(s *site) {
