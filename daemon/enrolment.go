@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -19,6 +20,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/tlsx"
+	"consul.internal/model/reach"
 	"consul.internal/model/trust"
 )
 
@@ -137,6 +139,14 @@ func (d *Daemon) ownTokens(s *configs.Settings) map[tokens.Kind]string {
 	return all
 }
 
+// livePorts is Pools.LivePorts without the servers that have founded another cluster. Such a server goes on answering the probes for
+// its name, so gossip lists it with its former tags.
+func (d *Daemon) livePorts() []string {
+	return slices.DeleteFunc(d.pools.LivePorts(), func(addr string) bool {
+		return d.mux.Contact(d.settings.Node.Datacenter, addr).Outcome == reach.OtherCluster
+	})
+}
+
 // openKeeper starts the renewals, after the pools are open.
 func (d *Daemon) openKeeper(life context.Context) {
 	if d.keeper == nil {
@@ -144,7 +154,7 @@ func (d *Daemon) openKeeper(life context.Context) {
 	}
 	deps := identity.Deps{
 		Caller: d.router, Dial: d.mux.DialTCP, Servers: d.pools.ServerAddresses, HasLeader: d.hasLeader(), Primary: d.primary, Audit: d.audit,
-		LivePorts: d.pools.LivePorts, SilentPorts: d.pools.SilentPorts,
+		LivePorts: d.livePorts, SilentPorts: d.pools.SilentPorts,
 		JoinHosts: func(wan bool) []string { return d.pools.JoinHosts(wan, uint16(d.settings.Ports.Server)) },
 		Rejoin: func(ctx context.Context, datacenter string, addrs []string) error {
 			if !d.present.Load() {

@@ -107,6 +107,12 @@ func (f *Facts) otherCluster(p pool) (l condition.List) {
 	if f.Server {
 		problem = condition.ServerJoinsOtherCluster
 	}
+	for _, sv := range f.Servers {
+		if sv.Datacenter == f.Datacenter && hostOf(sv.Contact.Address) == hostOf(failed[0].Address) {
+			problem = problem.Detailed(fmt.Sprintf(`that was the address of server %s, so run "consul status" there; if that server has lost `+
+				`its data, see "Keep one cluster" in docs/guides/clones.md; if it has moved, correct retry_join here`, sv.Name))
+		}
+	}
 	return condition.List{{
 		Problem: problem, Since: failed[0].Since,
 		Text: fmt.Sprintf("two clusters are named %s, and %s stays with its own: in retry_join, %s", f.Datacenter, f.Node, listContacts(failed)),

@@ -83,8 +83,13 @@ func TestImageFromBeforeFirstStart(t *testing.T) {
 		f.Insist("fra2", "PUT /v1/kv/precious", "yes")
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), os.RemoveAll(f.IdentityDir("fra1")))
 		harness.Must(f.T, identity.Save(f.IdentityDir("fra1"), founder), f.Start(first))
-		wantText(f, "fra2", f.Root, "GET /v1/agent/status", "a second cluster is named fra")
-		time.Sleep(10 * time.Second) // how long the second cluster runs beside the first
+		time.Sleep(45 * time.Second) // how long the second cluster runs beside the first
+		status := f.Insist("fra2", "GET /v1/agent/status", "")
+		// Either pool may meet the second cluster first.
+		isNamed := strings.Contains(status, "belongs to another cluster") || strings.Contains(status, "a second cluster is named fra")
+		if !isNamed || strings.Contains(status, "If this machine is to belong") {
+			f.T.Errorf("the status is %s, want the second cluster, and no advice to move an intact server", status)
+		}
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), f.Start(first))
 		f.Insist("fra1", "GET /v1/kv/precious?stale", "")
 		f.Now("the site has its data", reportsNoLoss(f))
