@@ -83,13 +83,16 @@ func TestImageFromBeforeFirstStart(t *testing.T) {
 		f.Insist("fra2", "PUT /v1/kv/precious", "yes")
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), os.RemoveAll(f.IdentityDir("fra1")))
 		harness.Must(f.T, identity.Save(f.IdentityDir("fra1"), founder), f.Start(first))
-		time.Sleep(45 * time.Second) // how long the second cluster runs beside the first
-		status := f.Insist("fra2", "GET /v1/agent/status", "")
-		// Either pool may meet the second cluster first.
-		isNamed := strings.Contains(status, "belongs to another cluster") || strings.Contains(status, "a second cluster is named fra")
-		if !isNamed || strings.Contains(status, "If this machine is to belong") {
-			f.T.Errorf("the status is %s, want the second cluster, and no advice to move an intact server", status)
-		}
+		f.Retry("the status of an intact server", func() error {
+			status, err := f.Request("fra2", f.Root, "GET /v1/agent/status", "")
+			// Either pool may meet the second cluster first.
+			isNamed := strings.Contains(status, "belongs to another cluster") || strings.Contains(status, "a second cluster is named fra")
+			if strings.Contains(status, "If this machine is to belong") {
+				f.T.Fatalf("the status offers to move an intact server: %s", status)
+			}
+			return lab.Unless(isNamed, "it is %s (%v), want the second cluster", status, err)
+		})
+		time.Sleep(10 * time.Second) // how long the second cluster runs beside the first
 		harness.Must(f.T, f.Stop(first), os.RemoveAll(first.Dir()), f.Start(first))
 		f.Insist("fra1", "GET /v1/kv/precious?stale", "")
 		f.Now("the site has its data", reportsNoLoss(f))
