@@ -16,7 +16,7 @@
 //   - The home of a server with data is the cluster of those data. It never changes.
 //   - Any other agent takes the home of the first server that it meets. An enrolled agent considers only the servers that its ledger
 //     trusts. A client agent saves its home in cluster.json. It forgets it with "consul leave", and after a leave by a signal if its
-//     name or its retry_join has changed, or the latter is empty.
+//     name has changed, or if its retry_join has none of the former items.
 //
 // An agent without data moves to another cluster only if that one is a successor (successor.go):
 //
@@ -29,8 +29,7 @@
 // That exception ends with the next answer of the agent's own servers.
 //
 // A successor without a restore can be an accident, as when a server starts without its volume. For a cluster that the agent has left for
-// such a successor, the age therefore begins with the start of its server. The agent forgets that cluster when it restarts, because a
-// power cut may also switch on a lost server whose data are outdated.
+// such a successor, the age therefore begins with the start of its server.
 //
 // For example, the servers of a client agent last answer at 14:00, and a test cluster has run since 9:00. At 14:10 a server of the test
 // cluster gets the address of a lost server. Its age of five hours exceeds the silence of ten minutes, so the agent waits. At 14:30 an

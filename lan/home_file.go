@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -31,15 +31,19 @@ type savedAnswer struct {
 	At         time.Time `json:",omitzero"`
 	Datacenter string
 	Node       string      `json:",omitempty"`
-	RetryJoin  string      // see digest
+	RetryJoin  []string    // see digests
 	Epoch      trust.Epoch `json:",omitempty"`
 	HasLeft    bool        `json:",omitempty"`
+	Former     []string    `json:",omitempty"` // see home.former
 }
 
-// digest identifies a retry_join, whose items may contain the credentials of a cloud provider.
-func digest(retryJoin []string) string {
-	items := slices.Compact(slices.Sorted(slices.Values(retryJoin)))
-	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(strings.Join(items, "\n"))))
+// digests identifies the items of a retry_join, which may contain the credentials of a cloud provider. The result is sorted.
+func digests(retryJoin []string) (all []string) {
+	for _, item := range retryJoin {
+		all = append(all, fmt.Sprintf("%.8x", sha256.Sum256([]byte(item))))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // homeFile writes cluster.json.
@@ -101,7 +105,7 @@ func (s savedHome) equals(other savedHome) bool {
 	}
 	rest := *a
 	rest.At = b.At
-	return near(a.At, b.At) && rest == *b
+	return near(a.At, b.At) && reflect.DeepEqual(rest, *b)
 }
 
 func (f *homeFile) isUnsaved() bool {

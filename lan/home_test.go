@@ -105,16 +105,17 @@ func TestClientRemembersItsHome(t *testing.T) {
 		steps func(*machine)
 		want  string
 	}{
-		"restart":               {func(*machine) {}, "X"},
-		"leave":                 {func(m *machine) { harness.Must(m.t, m.forget()); m.save() }, ""},
-		"signal":                {(*machine).noteLeave, "X"},
-		"signal and repointing": {func(m *machine) { m.noteLeave(); m.cfg.RetryJoin = []string{"b"} }, ""},
-		"signal and a new name": {func(m *machine) { m.noteLeave(); m.cfg.Identity.Name = "copy" }, ""},
-		"another datacenter":    {func(m *machine) { m.cfg.Identity.Datacenter = "dc2" }, ""},
-		"as an empty server":    {func(m *machine) { m.cfg.Identity.Server = true }, ""},
-		"damaged file":          {func(m *machine) { m.write("cluster.json", `{"ID":"X",`) }, ""},
-		"upgrade":               {func(m *machine) { m.write("cluster.json", ofRelease8); m.write(serversFileName, servers) }, "X"},
-		"upgrade after a leave": {func(m *machine) { m.write("cluster.json", ofRelease8) }, ""},
+		"restart":                     {func(*machine) {}, "X"},
+		"leave":                       {func(m *machine) { harness.Must(m.t, m.forget()); m.save() }, ""},
+		"signal":                      {(*machine).noteLeave, "X"},
+		"signal and repointing":       {func(m *machine) { m.noteLeave(); m.cfg.RetryJoin = []string{"b"} }, ""},
+		"signal and one more address": {func(m *machine) { m.noteLeave(); m.cfg.RetryJoin = []string{"b", "a"} }, "X"},
+		"signal and a new name":       {func(m *machine) { m.noteLeave(); m.cfg.Identity.Name = "copy" }, ""},
+		"another datacenter":          {func(m *machine) { m.cfg.Identity.Datacenter = "dc2" }, ""},
+		"as an empty server":          {func(m *machine) { m.cfg.Identity.Server = true }, ""},
+		"damaged file":                {func(m *machine) { m.write("cluster.json", `{"ID":"X",`) }, ""},
+		"upgrade":                     {func(m *machine) { m.write("cluster.json", ofRelease8); m.write(serversFileName, servers) }, "X"},
+		"upgrade after a leave":       {func(m *machine) { m.write("cluster.json", ofRelease8) }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withClient(t, func(m *machine) {

@@ -53,8 +53,22 @@ func (p *Pool) absentReachable(ctx context.Context, name, address string) bool {
 			addrs = append(addrs, r.At)
 		}
 	}
-	_, err = p.PingAt(ctx, name, addrs...)
+	if _, err = p.PingAt(ctx, name, addrs...); err == nil && len(addrs) == 1 {
+		p.introduce(ctx, addrs[0])
+	}
 	return err == nil
+}
+
+// introducePause limits introduce, because a restored catalog may list thousands of absent nodes. They pass the news on by gossip.
+const introducePause = time.Second
+
+// introduce sends this pool's members to an agent that has answered a ping. A ping carries only recent gossip, so the agents of a lost
+// cluster might otherwise never hear of its successor.
+func (p *Pool) introduce(ctx context.Context, at netip.AddrPort) {
+	last := p.introduced.Load()
+	if (last == nil || time.Since(*last) >= introducePause) && p.introduced.CompareAndSwap(last, new(time.Now())) {
+		_, _ = p.Pool.Join(ctx, []string{at.String()}, true) // the agent refuses until it has decided to follow
+	}
 }
 
 func (p *Pool) dial(ctx context.Context, addr string) (net.Conn, error) {

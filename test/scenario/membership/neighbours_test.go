@@ -154,6 +154,15 @@ func TestRepointedClientStays(t *testing.T) {
 	})
 }
 
+func TestClientStaysWithOneWrongAddress(t *testing.T) {
+	withStaging(t, byHand, func(s *site) {
+		s.Must(s.Leave(s.Nodes["c1"]))
+		s.setRetryJoin("c1", "st1", "fra1")
+		s.Up("c1")
+		s.wantApart()
+	})
+}
+
 // wantMoved waits until c1 belongs to staging, and production has dropped it.
 func (s *site) wantMoved() {
 	s.T.Helper()

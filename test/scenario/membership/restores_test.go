@@ -209,6 +209,18 @@ func TestServersAreRestoredOnMachinesToJoin(t *testing.T) {
 	})
 }
 
+// The new servers know only each other, and have nothing left to gossip when the leader pings the client agent.
+func TestServersAreRestoredElsewhere(t *testing.T) {
+	t.Parallel()
+	withSite(t, byHand, 1, func(s *site) {
+		s.addReplacements()
+		s.restoreAtStart("new1", s.backup())
+		s.Down("fra1")
+		s.Up(newServers...)
+		s.wantFollowed("new1")
+	})
+}
+
 // The client agent meets the successor while its gossip still lists the lost server as alive.
 func TestRestoreOutrunsGossip(t *testing.T) {
 	t.Parallel()

@@ -21,6 +21,9 @@ func TestClientReturnsFromEmptyCluster(t *testing.T) {
 			s.wipe("fra1")
 			s.Up("fra1")
 			s.Eventually(time.Minute, "the client agent follows", s.writes("c1", "empty"))
+			s.Must(s.Leave(s.Nodes["c1"]))
+			s.Up("c1")
+			s.Eventually(time.Minute, "the client agent has rebooted", s.reads("c1", "empty"))
 			s.stop("fra1")
 		}
 		s.Must(os.RemoveAll(n.Dir()), os.Rename(volume, n.Dir()))
