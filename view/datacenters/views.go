@@ -447,6 +447,11 @@ func lookup[T any](ctx context.Context, w *Views, dc string, look func(*view.Mir
 		err = fault.Newf(fault.Unavailable,
 			"datacenter %s is not reachable, so this agent cannot tell whether the service or node exists there: "+
 				"check \"consul members -wan\"", dc)
+		if !view.IsNoWait(ctx) { // Status takes a lock
+			if refused := r.mirror.Status().Refused; refused != nil {
+				err = fault.Newf(fault.Unavailable, "this agent cannot tell whether the service or node exists in datacenter %s: %v", dc, refused)
+			}
+		}
 		err = &view.WasAbsentError{Err: err, Age: st.Age}
 	}
 	if absent, ok := errors.AsType[*view.WasAbsentError](err); ok && w.checkAge(view.State{Stale: true, Age: absent.Age}) != nil {
