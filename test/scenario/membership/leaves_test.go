@@ -13,7 +13,7 @@ import (
 // federate adds the datacenter ams with its server ams1.
 func (s *site) federate() {
 	if s.fleet != nil {
-		s.fleet.Enrol("ams1", trust.Server, "ams")
+		s.fleet.Enrol("ams1", trust.NewDatacenter, "ams")
 		return
 	}
 	n := s.addServer("ams1", 1)
@@ -32,7 +32,7 @@ func (s *site) includes(at, name, machine string, want bool) lab.Look {
 func TestOnlyServerLeavesBesideClient(t *testing.T) {
 	t.Parallel()
 	withSite(t, allKinds, 1, func(s *site) {
-		s.restart("fra1", `-hcl=service { name = "own" }`)
+		s.must("fra1", `PUT /v1/agent/service/register {"Name": "own"}`)
 		s.federate()
 		kept := s.includes("ams1", "web.service.fra", "c1", true)
 		s.Eventually(time.Minute, "ams has the site's names", kept, s.includes("ams1", "own.service.fra", "fra1", true))

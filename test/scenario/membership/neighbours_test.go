@@ -209,6 +209,9 @@ func TestRebootedClientStaysWithItsCluster(t *testing.T) {
 		s.Consistently(time.Minute, "after the reboot", s.areApart([]string{"c1"}, []string{"st1", "sc1"}))
 		s.Now("the status names the refusal", s.reports("c1", "successor-refused", former))
 
+		s.Net.Heal(c1.IP, s.Nodes["fra1"].IP)
+		s.must("fra1", "PUT /v1/agent/join/"+c1.IP)
+		s.wantApart()
 		s.must("c1", "PUT /v1/agent/leave")
 		s.stop("c1")
 		s.Up("c1")
@@ -373,6 +376,14 @@ func TestNewAgentMeetsBothClusters(t *testing.T) {
 	}
 }
 
+// shownWithoutServers returns how a status describes a server of another cluster. A token that no server can verify learns no name.
+func (s *site) shownWithoutServers(key string) string {
+	if s.setup == plain {
+		return key + " at " + s.Nodes[key].IP
+	}
+	return "does not follow"
+}
+
 func TestSpareJoinsProduction(t *testing.T) {
 	t.Parallel()
 	withSite(t, byHand, 1, func(s *site) {
@@ -385,7 +396,7 @@ func TestSpareJoinsProduction(t *testing.T) {
 		s.Now("the spare reports its retry_join", s.reports("spare", "server-joins-other-cluster", s.Nodes["c1"].IP))
 		s.Down("fra1")
 		s.Consistently(time.Minute, "the server reboots", apart)
-		s.Now("the client agent reports the spare", s.reports("c1", "successor-refused", s.Nodes["spare"].IP))
+		s.Now("the client agent reports the spare", s.reports("c1", "successor-refused", s.shownWithoutServers("spare")))
 		s.Up("fra1")
 		s.Eventually(time.Minute, "the client agent is with production", s.reads("c1", "new"), apart)
 	})
@@ -404,11 +415,14 @@ func TestPlannedMove(t *testing.T) {
 				s.restoreAtStart("new1", s.backup())
 				s.Up("new1")
 				s.pass(time.Minute)
+				for _, key := range []string{"c1", "c2"} {
+					s.must(key, "GET /v1/agent/self") // without servers, an agent accepts only the tokens that it has seen
+				}
 				s.Must(s.Leave(s.Nodes["fra1"]))
 				s.must(join[0], "PUT /v1/agent/join/"+s.Nodes[join[1]].IP)
 				s.Eventually(lab.Recovery, "the client agent follows", s.reads("c1", "old"), s.writes("c1", "moved"))
 				if join[0] == "c1" {
-					s.Eventually(lab.Recovery, "the other one reports the cluster", s.reports("c2", "successor-refused", "new1"))
+					s.Eventually(lab.Recovery, "the other one reports the cluster", s.reports("c2", "successor-refused", s.shownWithoutServers("new1")))
 					s.must("c2", "PUT /v1/agent/join/"+s.Nodes["new1"].IP)
 				}
 				s.Eventually(lab.Recovery, "all have moved", s.reads("c2", "moved"), s.gives("new1", "c1", "c2"))
