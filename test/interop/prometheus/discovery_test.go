@@ -3,12 +3,11 @@ package prometheus
 import (
 	"context"
 	"fmt"
-	"os"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/go-kit/log"
 	"github.com/hashicorp/consul/api"
 	client "github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/model"
@@ -98,9 +97,14 @@ func discover(t *testing.T, text string) *watch {
 	if len(cfg.SD) != 1 {
 		t.Fatalf("%d discovery configurations", len(cfg.SD))
 	}
+	for _, rule := range cfg.Relabel {
+		if err := rule.Validate(model.UTF8Validation); err != nil {
+			t.Fatal(err)
+		}
+	}
 	registry := client.NewRegistry()
 	metrics := cfg.SD[0].NewDiscovererMetrics(registry, discovery.NewRefreshMetrics(registry))
-	d, err := cfg.SD[0].NewDiscoverer(discovery.DiscovererOptions{Logger: log.NewLogfmtLogger(os.Stderr), Metrics: metrics})
+	d, err := cfg.SD[0].NewDiscoverer(discovery.DiscovererOptions{Logger: slog.Default(), Metrics: metrics})
 	if err != nil {
 		t.Fatal(err)
 	}
