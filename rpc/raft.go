@@ -134,6 +134,8 @@ type RaftHistoryRequest struct {
 	HasRival  bool `cbor:",omitempty"` // the caller knows of another history, or has stopped because of one
 	// Dropped is set while the caller's reply would contain a DroppedHistory.
 	Dropped bool `cbor:",omitempty"`
+	// Caller is the server that asks. Release 0.8.0 omits it.
+	Caller lineage.Machine `cbor:",omitzero"`
 }
 
 // RaftHistoryReply describes a server's history. Server.Collides refers to the last entry of the caller.

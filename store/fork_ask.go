@@ -69,9 +69,28 @@ func (f *Forks) Answer(in *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error
 	}
 	caller := lineage.Server{Lineage: in.Lineage, HasLeader: in.HasLeader, Collides: out.Server.Collides}
 	if !f.s.isForeign(in.ClusterID) && (in.HasRival || out.Server.Refuses(caller) || (in.Dropped && f.s.IsLeader())) {
+		f.noteCaller(in.Caller)
 		notify.Signal(f.wake)
 	}
 	return out, nil
+}
+
+// noteCaller makes the next round ask a server in return. A copy that has stopped sends no raft messages, and gossip may list its
+// original, so nothing else would show its address.
+func (f *Forks) noteCaller(m lineage.Machine) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if m.Address != "" && len(f.callers) < maxBootstrapServers && !slices.Contains(f.callers, m) {
+		f.callers = append(f.callers, m)
+	}
+}
+
+// takeCallers returns and forgets the servers of noteCaller.
+func (f *Forks) takeCallers() (callers []lineage.Machine) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	callers, f.callers = f.callers, nil
+	return callers
 }
 
 // ask returns the history of one server, and compares it with n's log. own is this server's history. The server has foreignTimeout
@@ -81,7 +100,7 @@ func (f *Forks) ask(ctx context.Context, n *node, own *rpc.RaftHistoryReply, m l
 	defer cancel()
 	in := &rpc.RaftHistoryRequest{
 		ClusterID: own.ClusterID, Lineage: own.Server.Lineage, HasLeader: own.Server.HasLeader, Dropped: own.Dropped != nil,
-		HasRival: len(f.recentRivals()) > 0 || own.Server.Stopped,
+		HasRival: len(f.recentRivals()) > 0 || own.Server.Stopped, Caller: own.Server.Machine(),
 	}
 	r, err := f.s.deps.Peers.History(ctx, m, in)
 	switch {
@@ -111,10 +130,10 @@ func (f *Forks) inPool() (machines []lineage.Machine) {
 	return machines
 }
 
-// everyMachine returns the live servers of the pool, the voters of own and the recent rivals, at each address that gossip or either
-// history lists for them. Gossip shows only one address for each ID, so it would hide a copy or its original.
-func (f *Forks) everyMachine(own *rpc.RaftHistoryReply) []lineage.Machine {
-	machines := f.inPool()
+// everyMachine returns further, the live servers of the pool, the voters of own and the recent rivals, at each address that gossip
+// or either history lists for them. Gossip shows only one address for each ID, so it would hide a copy or its original.
+func (f *Forks) everyMachine(own *rpc.RaftHistoryReply, further ...lineage.Machine) []lineage.Machine {
+	machines := append(f.inPool(), further...)
 	for id, address := range own.Server.Addresses {
 		machines = append(machines, lineage.Machine{ID: id, Address: address})
 	}

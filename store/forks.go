@@ -39,11 +39,12 @@ type Forks struct {
 	start    atomic.Pointer[startGate] // nil once this server has had a leader
 	look     atomic.Pointer[peersLook] // nil unless a peers.json keeps raft from starting
 
-	mu     sync.Mutex
-	rivals map[lineage.Machine]*rival // the servers whose raft messages this server refuses
-	twins  []string                   // the IDs that have answered at two addresses since the first of the present rivals appeared
-	allies []string                   // the part of droppedRecord.Allies that may still hold the dropped history
-	open   lineage.Report             // what the last round has found
+	mu      sync.Mutex
+	rivals  map[lineage.Machine]*rival // the servers whose raft messages this server refuses
+	twins   []string                   // the IDs that have answered at two addresses since the first of the present rivals appeared
+	allies  []string                   // the part of droppedRecord.Allies that may still hold the dropped history
+	callers []lineage.Machine          // see noteCaller
+	open    lineage.Report             // what the last round has found
 }
 
 // rival is what a server remembers of another one that holds a different history.
@@ -180,7 +181,7 @@ type meeting struct {
 // meet asks the other servers, updates the list of rivals, and decides.
 func (f *Forks) meet(ctx context.Context, n *node) *meeting {
 	m := &meeting{own: f.describe(n)}
-	m.answers, m.outdated = f.askAll(ctx, n, m.own, f.everyMachine(m.own))
+	m.answers, m.outdated = f.askAll(ctx, n, m.own, f.everyMachine(m.own, f.takeCallers()...))
 	m.self = m.own.Server
 	for _, r := range m.answers {
 		if m.self.Refuses(r.Server) {
