@@ -29,7 +29,8 @@
 // That exception ends with the next answer of the agent's own servers.
 //
 // A successor without a restore can be an accident, as when a server starts without its volume. For a cluster that the agent has left for
-// such a successor, the age therefore begins with the start of its server.
+// such a successor, the age therefore begins with the start of its server. The agent forgets that cluster after a day, and when it
+// restarts without a leave, because a power cut may also switch on a lost server whose data are outdated.
 //
 // For example, the servers of a client agent last answer at 14:00, and a test cluster has run since 9:00. At 14:10 a server of the test
 // cluster gets the address of a lost server. Its age of five hours exceeds the silence of ten minutes, so the agent waits. At 14:30 an

@@ -35,6 +35,7 @@ type savedAnswer struct {
 	Epoch      trust.Epoch `json:",omitempty"`
 	HasLeft    bool        `json:",omitempty"`
 	Former     []string    `json:",omitempty"` // see home.former
+	Moved      time.Time   `json:",omitzero"`
 }
 
 // digests identifies the items of a retry_join, which may contain the credentials of a cloud provider. The result is sorted.

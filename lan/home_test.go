@@ -128,6 +128,31 @@ func TestClientRemembersItsHome(t *testing.T) {
 	}
 }
 
+func TestClientRemembersFormerHome(t *testing.T) {
+	reboot := func(m *machine) { m.noteLeave(); m.start() }
+	for name, tt := range map[string]struct {
+		steps func(*machine)
+		want  bool
+	}{
+		"still running":          {func(*machine) {}, true},
+		"reboot":                 {reboot, true},
+		"power cut":              {(*machine).start, false},
+		"a day later":            {func(*machine) { time.Sleep(formerMemory) }, false},
+		"reboot and a day later": {func(m *machine) { reboot(m); time.Sleep(formerMemory) }, false},
+		"a day and a move later": {func(m *machine) { time.Sleep(formerMemory); m.move("Z") }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withClient(t, func(m *machine) {
+				m.move("Y")
+				time.Sleep(time.Minute)
+				if tt.steps(m); m.wasHome("X") != tt.want {
+					t.Errorf("wasHome(X) is %t, want %t", !tt.want, tt.want)
+				}
+			})
+		})
+	}
+}
+
 func TestHomeFileHasNoCredentials(t *testing.T) {
 	withClient(t, func(m *machine) {
 		if data := harness.Good(os.ReadFile(m.file.path))(t); strings.Contains(string(data), "hunter2") {

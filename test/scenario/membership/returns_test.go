@@ -89,6 +89,26 @@ func TestRepairedServerTakesNoClientBack(t *testing.T) {
 	}
 }
 
+// The operator has founded an empty cluster. After a power cut, the lost server is switched on too, and starts first.
+func TestPowerCutTakesNoClientBack(t *testing.T) {
+	t.Parallel()
+	withSite(t, byHand, 1, func(s *site) {
+		s.addServer("new1", 1, "c1")
+		s.Down("fra1")
+		s.pass(10 * time.Second)
+		s.Up("new1")
+		s.Eventually(time.Minute, "the client agent follows", s.writes("c1", "new"))
+		s.pass(2 * time.Minute)
+		s.Down("c1", "new1")
+		s.pass(time.Minute)
+		s.Up("fra1", "c1")
+		apart := s.areApart([]string{"c1"}, []string{"fra1"})
+		s.Consistently(30*time.Second, "the new server is still off", apart)
+		s.Up("new1")
+		s.Eventually(time.Minute, "the client agent has the new data", s.reads("c1", "new"), s.gives("new1", "c1"), apart)
+	})
+}
+
 // A server loses its power just after it has bootstrapped, and the others found their cluster with a fourth server.
 func TestInterruptedFounderJoinsTheOthers(t *testing.T) {
 	t.Parallel()
