@@ -54,6 +54,8 @@ func (s *site) wantApart(further ...string) {
 	clients := append(further, "sc1")
 	whole := lab.All(s.reads("c1", "old"), s.gives("c1", "c1"), s.reads(clients[0], "staging"), s.answers("sc1", "web.service", clients...))
 	apart := s.areApart([]string{"fra1", "c1"}, append(slices.Clone(clients), "st1"))
+	// An answer from before an outage lacks the stale mark for so long, and would pass for a recovery.
+	s.Consistently(lab.Freshness, "the former answers age", apart)
 	s.Eventually(time.Minute, "both clusters work", func() error {
 		s.Must(apart())
 		return whole()
