@@ -51,7 +51,7 @@ func (f *memberFilter) checkCluster(live []Member) error {
 		return nil
 	}
 	return reach.Mark(reach.OtherCluster, "", fault.Newf(fault.Denied,
-		`member %q at %s belongs to another cluster, and clusters do not merge; "consul status" says how to move an agent`,
+		`member %q at %s belongs to another cluster, and clusters do not merge; see "Move a machine to another cluster" in docs/guides/clones.md`,
 		foreign.Name, foreign.AddrPort()))
 }
 

@@ -159,7 +159,8 @@ func (f *Facts) dialSteps(c reach.Contact, remote bool) string {
 	case reach.OtherDatacenter:
 		return "give the servers there an " + advertise + " that leads to them from here"
 	case reach.OtherCluster:
-		return `a server of another cluster has that name and address now; "consul status" there says how it joins this one`
+		return `a server of another cluster has that name and address now; ` +
+			`if it is to belong to this one, see "Move a machine to another cluster" in docs/guides/clones.md`
 	}
 	if !f.UsesTLS {
 		return "a server does that if it requires TLS (verify_incoming), which this agent does not use: set tls.defaults.ca_file, " +
