@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strings"
 
+	"consul.internal/internal/loopback"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -31,6 +32,7 @@ type httpClients struct {
 }
 
 func newHTTPClients(n network) *httpClients {
+	n.dial = loopback.IPv4First(n.dial) // a check's headers can contain a secret
 	return &httpClients{
 		net: n, verify: newTransport(&definition.Check{}, n), insecure: newTransport(&definition.Check{TLSSkipVerify: true}, n),
 	}

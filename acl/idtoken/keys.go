@@ -18,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"consul.internal/internal/loopback"
 	"consul.internal/internal/tlsx"
 )
 
@@ -88,7 +89,7 @@ func newRemote(c *Config) (*remote, error) {
 		Timeout: fetchTimeout,
 		Transport: &http.Transport{
 			TLSClientConfig: &tls.Config{RootCAs: ca, MinVersion: tls.VersionTLS12},
-			DialContext:     (&net.Dialer{Timeout: fetchTimeout}).DialContext,
+			DialContext:     loopback.IPv4First((&net.Dialer{Timeout: fetchTimeout}).DialContext),
 			Proxy:           http.ProxyFromEnvironment,
 			// Fetches are rare, so connections are not kept.
 			DisableKeepAlives:      true,

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"consul.internal/acl"
+	"consul.internal/internal/loopback"
 	"golang.org/x/oauth2"
 )
 
@@ -34,11 +35,11 @@ func NewClient(cfg *Config, dial func(ctx context.Context, addr string) (net.Con
 		return nil, err
 	}
 	direct := *v.remote.client
-	direct.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+	direct.Transport.(*http.Transport).DialContext = loopback.IPv4First(func(ctx context.Context, _, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 		defer cancel()
 		return dial(ctx, addr)
-	}
+	})
 	direct.Transport.(*http.Transport).TLSHandshakeTimeout = fetchTimeout
 	direct.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &Client{Validator: v, direct: &direct}, nil

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/loopback"
 	"consul.internal/internal/tlsx"
 )
 
@@ -69,6 +70,7 @@ func New(config map[string]any) (*Reviewer, error) {
 		Transport: &http.Transport{
 			TLSClientConfig:        &tls.Config{RootCAs: authorities, MinVersion: tls.VersionTLS12},
 			Proxy:                  http.ProxyFromEnvironment,
+			DialContext:            loopback.Dial,
 			DisableKeepAlives:      true, // logins are rare
 			MaxResponseHeaderBytes: maxReply,
 		},

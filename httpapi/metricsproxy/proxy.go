@@ -15,6 +15,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/loopback"
 )
 
 // proxyPath is the proxy's URL prefix. The rest of the request path is forwarded to the metrics
@@ -39,7 +40,7 @@ func Routes(b *edge.Base, cfg Config) []edge.Route {
 	p.client = &http.Client{
 		Transport: &http.Transport{
 			Proxy:       http.ProxyFromEnvironment,
-			DialContext: (&net.Dialer{Timeout: timeout}).DialContext,
+			DialContext: loopback.IPv4First((&net.Dialer{Timeout: timeout}).DialContext),
 			// Requests are too infrequent to justify keeping connections open.
 			DisableKeepAlives:      true,
 			MaxResponseHeaderBytes: maxHeader,

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/loopback"
 	"consul.internal/model/definition"
 )
 
@@ -32,7 +33,9 @@ func (p *Proxy) serveExposed(l *link, s *sidecar, e definition.ExposedPath) {
 	in.SetUnencryptedHTTP2(e.HTTP2)
 	out.SetHTTP1(!e.HTTP2)
 	out.SetUnencryptedHTTP2(e.HTTP2)
-	transport := &http.Transport{Protocols: &out, DisableCompression: true, ResponseHeaderTimeout: exposedTimeout, MaxConnsPerHost: 1}
+	transport := &http.Transport{
+		DialContext: loopback.Dial, Protocols: &out, DisableCompression: true, ResponseHeaderTimeout: exposedTimeout, MaxConnsPerHost: 1,
+	}
 	defer transport.CloseIdleConnections()
 	quiet := zap.NewStdLog(zap.NewNop())
 	forward := &httputil.ReverseProxy{

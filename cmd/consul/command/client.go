@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/loopback"
 )
 
 // clientFlags are the flags of all commands that call an agent.
@@ -57,7 +58,7 @@ func (c *Command) WithClient(read bool) *Command {
 func (c *Command) Open() (*api.Client, error) { return c.OpenWith(api.DefaultConfig()) }
 
 // OpenWith is like Open but applies the flags to cfg, so that the caller can inspect the resulting
-// address, token and transport.
+// address, token and transport. cfg must have a transport, as that of api.DefaultConfig does.
 func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 	for _, o := range []struct {
 		to   *string
@@ -73,6 +74,7 @@ func (c *Command) OpenWith(cfg *api.Config) (*api.Client, error) {
 			*o.to = o.from
 		}
 	}
+	cfg.Transport.DialContext = loopback.IPv4First(cfg.Transport.DialContext)
 	own := localSecretSender{dir: ownIdentityDir(cfg, c.client.token)}
 	if cfg.TokenFile == RootTokenFile || (cfg.TokenFile == "" && cfg.Token == "") {
 		renewSavedToken(RootTokenFile, IdentityDir)

@@ -24,6 +24,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/hclconf"
+	"consul.internal/internal/loopback"
 )
 
 // TLS holds the client's HTTPS settings.
@@ -62,14 +63,14 @@ func (t TLS) Transport(dial Dial) (*http.Transport, error) {
 	return &http.Transport{
 		TLSClientConfig: cfg, TLSHandshakeTimeout: connectTimeout, MaxIdleConnsPerHost: 32,
 		IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10,
-		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		DialContext: loopback.IPv4First(func(ctx context.Context, network, addr string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 			defer cancel()
 			if dial != nil {
 				return dial(ctx, addr)
 			}
 			return new(net.Dialer).DialContext(ctx, network, addr)
-		},
+		}),
 	}, nil
 }
 

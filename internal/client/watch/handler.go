@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"consul.internal/internal/loopback"
 )
 
 const (
@@ -121,6 +123,7 @@ func (u *URL) Run(ctx context.Context, index uint64, value any) error {
 	req.Header.Set(indexHeader, strconv.FormatUint(index, 10))
 	transport := &http.Transport{
 		Proxy:             http.ProxyFromEnvironment,
+		DialContext:       loopback.Dial,
 		DisableKeepAlives: true, // changes are rare
 		TLSClientConfig:   &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: u.TLSSkipVerify},
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/internal/loopback"
 	"consul.internal/internal/sleep"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/ca"
@@ -168,8 +169,10 @@ func (p *Provider) client() (*http.Client, error) {
 	}
 	secure.ServerName, secure.InsecureSkipVerify = p.s.TLSServerName, p.s.TLSSkipVerify
 	return &http.Client{
-		Timeout:   requestTimeout,
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, DisableKeepAlives: true},
+		Timeout: requestTimeout,
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, DialContext: loopback.Dial, TLSClientConfig: secure, DisableKeepAlives: true,
+		},
 		// Allow the one redirect from a standby to the active node, but never from HTTPS to HTTP.
 		CheckRedirect: func(req *http.Request, via []*http.Request) error {
 			if len(via) > 1 || (via[0].URL.Scheme == "https" && req.URL.Scheme != "https") {
