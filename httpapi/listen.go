@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 
 	"go.uber.org/zap"
 
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/loopback"
 	"consul.internal/internal/tlsx"
 )
 
@@ -58,6 +61,7 @@ func (s *Server) Open(ctx context.Context) error {
 			return fmt.Errorf("could not listen for HTTP (ports.%s, addresses.%[1]s, client_addr): %w", p.key, err)
 		}
 	}
+	s.reserveIPv6()
 	for _, l := range s.listeners {
 		var limited net.Listener = pacedListener{s.limiter.Listen(l.Listener), cpu.NewTurnstile()}
 		if l.secure {
@@ -103,6 +107,33 @@ func (s *Server) listenTCP(ctx context.Context, addr string) (net.Listener, erro
 		return s.deps.Listen(ctx, addr)
 	}
 	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
+}
+
+// reserveIPv6 keeps other users from listening on [::1] at the ports that the agent has opened on 127.0.0.1. Programs that call localhost
+// would give them their tokens. Other loopback addresses reserve nothing, because localhost does not lead to them.
+func (s *Server) reserveIPv6() {
+	if s.deps.Listen != nil { // the listeners are not on the machine's network
+		return
+	}
+	open := map[netip.AddrPort]bool{}
+	for _, l := range s.listeners {
+		if at, err := netip.ParseAddrPort(l.Addr().String()); err == nil {
+			open[at] = true
+		}
+	}
+	for at := range open {
+		twin := netip.AddrPortFrom(netip.IPv6Loopback(), at.Port())
+		if at.Addr() != netip.AddrFrom4([4]byte{127, 0, 0, 1}) || open[twin] {
+			continue
+		}
+		switch reserved, err := loopback.ReserveIPv6(at.Port()); { // other errors mean that the machine lacks IPv6
+		case err == nil:
+			s.reserved = append(s.reserved, reserved)
+		case errors.Is(err, syscall.EADDRINUSE):
+			s.log.Warn("another program uses the agent's HTTP port on IPv6, and may get the tokens of programs that call localhost; "+
+				"end it and restart the agent, or let them call 127.0.0.1", zap.Stringer("address", twin))
+		}
+	}
 }
 
 // Listeners returns the open addresses with their ports.

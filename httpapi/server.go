@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"log"
 	"net"
 	"net/http"
@@ -114,6 +115,7 @@ type Server struct {
 	http      []*http.Server
 	wg        sync.WaitGroup
 	listeners []Listener
+	reserved  []io.Closer // see reserveIPv6
 	// closing is canceled when the server closes.
 	closing    context.Context
 	cancel     context.CancelFunc
@@ -213,6 +215,10 @@ func (s *Server) Close(ctx context.Context) error {
 		}
 		errs = append(errs, err)
 	}
+	for _, port := range s.reserved {
+		errs = append(errs, port.Close())
+	}
+	s.reserved = nil
 	s.wg.Wait()
 	return errors.Join(errs...)
 }
