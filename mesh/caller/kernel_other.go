@@ -3,6 +3,7 @@
 package caller
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -33,3 +34,6 @@ func (*Kernel) CheckStamps() *Finding { return nil }
 
 // Destination is not supported on this platform and always returns an error.
 func Destination(net.Conn) (netip.AddrPort, error) { return netip.AddrPort{}, errUnsupported }
+
+// Acceptor returns errors.ErrUnsupported on this platform.
+func Acceptor(context.Context, net.Conn) (uid uint32, err error) { return 0, errors.ErrUnsupported }

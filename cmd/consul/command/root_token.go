@@ -20,6 +20,9 @@ const RootTokenFile = "/etc/consul.token"
 // IdentityDir is the identity_dir of the package's agent.
 const IdentityDir = "/var/lib/consul-identity"
 
+// DataDir is the data_dir of the package's agent.
+const DataDir = "/var/lib/consul"
+
 // The default address of an agent, and that of the API client.
 const local, clientDefault = "127.0.0.1:8500", "localhost:8500"
 
@@ -33,6 +36,7 @@ func renewSavedToken(path, identityDir string) {
 
 // useSavedToken gives cfg the token in path, unless the user has specified a token, or an agent other than this machine's.
 // It withholds the token if the local secret in identityDir does not list the default address, because any user could listen there.
+// The token then travels only over connections that the agent has accepted.
 // An empty -token counts as specified: an unset shell variable must not select the management token.
 func (c *Command) useSavedToken(cfg *api.Config, path, identityDir string) {
 	addr := strings.TrimPrefix(cfg.Address, "http://")
@@ -45,7 +49,8 @@ func (c *Command) useSavedToken(cfg *api.Config, path, identityDir string) {
 	}
 	// Reading fails for other users, and on machines that are not enrolled.
 	if token, err := hclconf.ReadToken(path); err == nil {
-		cfg.Token, cfg.Address = token, local // localhost may lead to ::1, where any user can listen
+		cfg.Token, cfg.Address = token, local
+		cfg.Transport = OwnAgentTransport(path, identityDir, DataDir)
 	}
 }
 

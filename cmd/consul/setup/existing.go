@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/agent/identity"
+	"consul.internal/cmd/consul/command"
 	"consul.internal/configs"
 	"consul.internal/gossip"
 	"consul.internal/internal/durable"
@@ -73,6 +74,7 @@ func (s *setup) client(settings *configs.Settings) (*api.Client, error) {
 	cfg := api.DefaultConfig()
 	if os.Getenv(api.HTTPAddrEnvName) == "" && s.Flags.Lookup("http-addr").Value.String() == "" {
 		cfg.Address, cfg.Token = cmp.Or(httpAddress(settings), cfg.Address), cmp.Or(cfg.Token, settings.ACL.Tokens.Agent)
+		cfg.Transport = command.OwnAgentTransport("the token", settings.Paths.DataDir)
 	}
 	return s.OpenWith(cfg)
 }

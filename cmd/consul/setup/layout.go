@@ -64,7 +64,7 @@ func openPackage() (*layout, error) {
 		return nil, errors.New("only root can set up the package's agent: use sudo, or give a directory with -dir")
 	}
 	l := &layout{
-		packaged: true, configDir: "/etc/consul.d", dataDir: "/var/lib/consul", identityDir: command.IdentityDir,
+		packaged: true, configDir: "/etc/consul.d", dataDir: command.DataDir, identityDir: command.IdentityDir,
 		tokenFile: command.RootTokenFile, progressFile: "/etc/consul.enrolling",
 	}
 	if _, err := exec.LookPath("systemctl"); err != nil || !exists("/run/systemd/system") {

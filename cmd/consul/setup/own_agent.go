@@ -2,7 +2,6 @@ package setup
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -31,7 +30,9 @@ type ownAgent struct {
 func newOwnAgent(id *trust.Identity, settings *configs.Settings) ownAgent {
 	a := ownAgent{token: id.Secrets().ReadOnly, server: id.Self.Server}
 	if addr := httpAddress(settings); addr != "" {
-		config := &api.Config{Address: addr, Scheme: "http", Transport: &http.Transport{DisableKeepAlives: true}}
+		transport := command.OwnAgentTransport("the machine's token", settings.Paths.DataDir)
+		transport.DisableKeepAlives = true
+		config := &api.Config{Address: addr, Scheme: "http", Transport: transport}
 		a.client, _ = api.NewClient(config) // without a client, nothing is awaited
 	}
 	return a
