@@ -115,6 +115,7 @@ func keygenCommand(a *command.App) *command.Command {
 		}
 		key := make([]byte, gossipKeyBytes)
 		_, _ = rand.Read(key) // never fails, see crypto/rand
+		c.ProtectOutput()
 		c.Say("%s", base64.StdEncoding.EncodeToString(key))
 		return nil
 	}

@@ -30,6 +30,12 @@ func (f outputFormat) print(v any, text func()) error {
 	return command.Failure("Invalid format %q: use pretty or json", *f.name)
 }
 
+// printSecret is like print, for a value that can contain a secret.
+func (f outputFormat) printSecret(v any, text func()) error {
+	f.c.ProtectOutput()
+	return f.print(v, text)
+}
+
 // readValue returns the value of a flag: v itself, the content of the file for @FILE, or
 // standard input for "-".
 func readValue(c *command.Command, v string) (string, error) {

@@ -150,7 +150,7 @@ func methodCreate(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Failed to create new auth method: %v", err)
 		}
-		return f.print(made, printMethod(c, made, *meta))
+		return f.printSecret(made, printMethod(c, made, *meta))
 	})
 }
 
@@ -179,7 +179,7 @@ func methodRead(a *command.App) *command.Command {
 		if err != nil {
 			return err
 		}
-		return f.print(m, printMethod(c, m, *meta))
+		return f.printSecret(m, printMethod(c, m, *meta))
 	})
 }
 
@@ -208,7 +208,7 @@ func methodUpdate(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error updating auth method %q: %v", m.Name, err)
 		}
-		return f.print(changed, printMethod(c, changed, *meta))
+		return f.printSecret(changed, printMethod(c, changed, *meta))
 	})
 }
 

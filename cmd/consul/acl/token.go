@@ -57,7 +57,7 @@ func bootstrapCommand(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Failed ACL bootstrapping: %v", err)
 		}
-		return f.print(t, printToken(c, t, false))
+		return f.printSecret(t, printToken(c, t, false))
 	})
 }
 
@@ -88,7 +88,7 @@ func tokenCreate(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Failed to create new token: %v", err)
 		}
-		return f.print(made, printToken(c, made, *meta))
+		return f.printSecret(made, printToken(c, made, *meta))
 	})
 }
 
@@ -151,7 +151,7 @@ func tokenRead(a *command.App) *command.Command {
 			if err != nil {
 				return command.Failure("Error reading token %q: %v", id, err)
 			}
-			return f.print(x, printExpandedToken(c, x, *meta))
+			return f.printSecret(x, printExpandedToken(c, x, *meta))
 		}
 		var t *api.ACLToken
 		var err error
@@ -163,7 +163,7 @@ func tokenRead(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error reading token %q: %v", id, err)
 		}
-		return f.print(t, printToken(c, t, *meta))
+		return f.printSecret(t, printToken(c, t, *meta))
 	})
 }
 
@@ -202,7 +202,7 @@ func tokenClone(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Error cloning token: %v", err)
 		}
-		return f.print(t, func() {
+		return f.printSecret(t, func() {
 			c.Say("Token cloned successfully.")
 			printToken(c, t, *meta)()
 		})
@@ -217,7 +217,7 @@ func tokenList(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Failed to retrieve the token list: %v", err)
 		}
-		return f.print(all, func() {
+		return f.printSecret(all, func() {
 			for i, t := range all {
 				if i > 0 {
 					c.Say("")

@@ -133,6 +133,6 @@ func tokenUpdate(a *command.App) *command.Command {
 		if err != nil {
 			return command.Failure("Failed to update token %s: %v", id, err)
 		}
-		return f.print(changed, printToken(c, changed, *meta))
+		return f.printSecret(changed, printToken(c, changed, *meta))
 	})
 }

@@ -75,12 +75,14 @@ With -key-file, the key has the secret and the algorithm of an existing one.
 			c.JSON(out.WithoutSecret(), "    ")
 			return nil
 		case *asJSON:
+			c.ProtectOutput()
 			c.JSON(out, "    ")
 			return nil
 		case k.Secret != "":
 			c.Say("TSIG key %s was created with the secret in %s.", out.Name, *file)
 			return nil
 		}
+		c.ProtectOutput()
 		names, kinds := scopeOf(&out)
 		c.Say("# DNS zone: %s; names: %s; types: %s; transfer: %t", strings.Join(out.Zones(), ","), names, kinds, out.Transfer)
 		c.Say("key %q {\n\talgorithm %s;\n\tsecret %q;\n};", out.Name, out.Algorithm, out.Secret)

@@ -91,6 +91,7 @@ func keyringList(c *command.Command, op *api.Operator, q *api.QueryOptions, prim
 	if err != nil {
 		return command.Failure("error: %s", err)
 	}
+	c.ProtectOutput()
 	c.Result(pools)
 	c.Say("==> Done!")
 	for _, p := range pools {

@@ -72,6 +72,7 @@ needs acl:write and operator:write. For a new site, the token must also be globa
 		for _, line := range neededPorts(&out.Invitation, out.Servers, len(o.Addresses) > 0) {
 			c.Fail("    %s", line)
 		}
+		c.ProtectOutput()
 		c.Say("%s", out.Code)
 		return nil
 	})

@@ -124,6 +124,9 @@ func queryReadCommand(a *command.App) *command.Command {
 	return queryAction(c, 1, "reading the query", func(client *api.Client, args []string) error {
 		q, err := findQuery(c, client, args[0])
 		if err == nil {
+			if q.Token != "" {
+				c.ProtectOutput()
+			}
 			c.JSON(q, "    ")
 		}
 		return err
@@ -140,6 +143,9 @@ func queryListCommand(a *command.App) *command.Command {
 		}
 		slices.SortStableFunc(list, func(a, b *query.Query) int { return cmp.Compare(a.Name, b.Name) })
 		if *asJSON {
+			if slices.ContainsFunc(list, func(q *query.Query) bool { return q.Token != "" }) {
+				c.ProtectOutput()
+			}
 			c.JSON(list, "    ")
 			return nil
 		}

@@ -75,6 +75,7 @@ every record with its type. The output contains secrets.`)
 			return command.Failure("Error opening snapshot file: %s", err)
 		}
 		defer func() { _ = f.Close() }() // opened read-only
+		c.ProtectOutput()
 		out := bufio.NewWriter(c.Out)
 		enc := json.NewEncoder(c.Records(out))
 		readers := map[string]func(snapfile.Record) (any, error){snapfile.TableZones: decodeZone}

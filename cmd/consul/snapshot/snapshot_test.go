@@ -17,8 +17,10 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"consul.internal/cmd/consul/command"
 	"consul.internal/cmd/consul/commandtest"
 	"consul.internal/internal/snapfile"
+	"consul.internal/test/harness"
 )
 
 // someState returns a state with records in several tables.
@@ -217,4 +219,15 @@ func TestSnapshotInspect(t *testing.T) {
 func execute(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	return commandtest.Run(t, Commands(), args...)
+}
+
+func TestDecodedSnapshotIsPrivate(t *testing.T) {
+	file := harness.Write(t, filepath.Join(t.TempDir(), "s.snap"), string(someArchive(t)))
+	out := harness.Good(os.Create(file + ".json"))(t)
+	defer out.Close()
+	harness.Must(t, out.Chmod(0o644))
+	code := Commands().Run(&command.App{Out: out, Err: io.Discard}, "", []string{"snapshot", "decode", file})
+	if mode := harness.Good(out.Stat())(t).Mode(); code != 0 || mode != 0o600 {
+		t.Errorf("snapshot decode exits with %d and leaves its output with mode %v, want 0 and 0600", code, mode)
+	}
 }
