@@ -128,7 +128,8 @@ func (r *resolver) gossipKey() {
 	key, err := base64.StdEncoding.DecodeString(text)
 	switch {
 	case err != nil:
-		r.errorf("encrypt", "encrypt has invalid key: %v", err)
+		r.errorf("encrypt", "encrypt has invalid key: %v; it is a placeholder or mistyped: "+
+			"write the key that all agents share, or create one for a new cluster with \"consul keygen\"", err)
 	case len(key) != 16 && len(key) != 24 && len(key) != 32:
 		r.errorf("encrypt", "encrypt has invalid key: it has %d bytes, not 16, 24 or 32; \"consul keygen\" generates a valid key", len(key))
 	}

@@ -72,6 +72,17 @@ func composed(t *testing.T) map[string][]string {
 	return commands
 }
 
+// composedKey returns a file with the configuration that all services of compose.yaml get from the environment.
+func composedKey(t *testing.T, services int) (path string) {
+	t.Helper()
+	text := string(harness.Good(os.ReadFile("../compose.yaml"))(t))
+	m := regexp.MustCompile(`&gossip-key\n  CONSUL_LOCAL_CONFIG: '(.*"encrypt": ")\$\{CONSUL_GOSSIP_KEY:\?[^}]*\}(.*)'\n`).FindStringSubmatch(text)
+	if n := strings.Count(text, "    environment: *gossip-key\n"); m == nil || n != services {
+		t.Fatalf("compose.yaml gives %d of %d services the key in %q, want all to require CONSUL_GOSSIP_KEY", n, services, m)
+	}
+	return harness.Write(t, filepath.Join(t.TempDir(), "key.json"), m[1]+"pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="+m[2])
+}
+
 // compose runs the commands of compose.yaml as processes, each with a loopback
 // address in the place of its container's.
 func compose(t *testing.T, binary string) {
@@ -82,7 +93,13 @@ func compose(t *testing.T, binary string) {
 	if len(commands) != len(addresses) {
 		t.Fatalf("%d services: %v", len(commands), commands)
 	}
+	keyFile := composedKey(t, len(commands))
 	for name, args := range commands {
+		if opens := slices.Contains(args, "-client=0.0.0.0"); opens != (name == "client-1") {
+			t.Errorf("%s opens HTTP to the network: %t, want only client-1 to do so", name, opens)
+		} else if !opens {
+			args = append(args, "-client=") // stands for the container's own loopback address
+		}
 		replaced := 0
 		for i, arg := range args {
 			key, value, _ := strings.Cut(arg, "=")
@@ -105,7 +122,7 @@ func compose(t *testing.T, binary string) {
 		if replaced != 6 || !slices.Contains(args, "-node="+name) {
 			t.Fatalf("%s: %d flags were replaced: %v", name, replaced, args)
 		}
-		start(t, binary, args)
+		start(t, binary, append(args, "-config-file="+keyFile))
 	}
 	for name, addr := range addresses {
 		harness.Eventually(t, name+" has five members", func(ctx context.Context) error {

@@ -1,5 +1,7 @@
 # The only server of dc2, with two instances of "web". "make run" starts it beside dc1.hcl.
 # On a machine of its own, use this file as /etc/consul.d/agent.hcl, with that machine's name and address.
+# Then also set this key, which keeps other machines out. Create it once with "consul keygen", for both datacenters.
+# encrypt = "YOUR-GOSSIP-KEY"
 
 datacenter         = "dc2"
 primary_datacenter = "dc1"

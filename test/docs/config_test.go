@@ -71,7 +71,7 @@ func takeEntry(text string) error {
 func takeConfiguration(t *testing.T, b block) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "block."+b.lang)
-	if err := os.WriteFile(path, []byte(b.text), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(withKey(b.text)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	args := []string{"-config-file=" + path}

@@ -22,6 +22,8 @@
 //	needs=PROGRAM      run only if PROGRAM is installed; otherwise report a skip
 //	setup=NAME         continue on new machines, which testdata/NAME.sh defines
 //
+// The tests replace YOUR-GOSSIP-KEY with a key, as the reader does. No block may show a valid key.
+//
 // A page's commands run in order, as a reader would type them. Each page gets its own
 // network, mount and PID namespaces, so agents can listen on the default ports.
 // testdata/PAGE.sh defines the page's machines and initial setup. Running the commands

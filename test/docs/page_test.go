@@ -147,6 +147,7 @@ func runPage(t *testing.T, page, bin string, shown []block) (string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", "-n", "-m", "-p", "-u", "--fork", "--kill-child", "--mount-proc", "bash", script)
 	cmd.Env = []string{"W=" + dir, "TOP=" + root, "PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + dir, "LC_ALL=C.UTF-8"}
+	cmd.Env = append(cmd.Env, "GOSSIP_KEY="+readerKey)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -157,7 +158,7 @@ func writeBlock(t *testing.T, s *strings.Builder, dir string, n int, b block) {
 	fmt.Fprintf(s, "AT=%s\n", b)
 	file := func(suffix, text string) string {
 		path := filepath.Join(dir, fmt.Sprintf("%d%s", n, suffix))
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(withKey(text)), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return path

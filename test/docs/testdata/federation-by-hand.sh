@@ -9,7 +9,7 @@ secured() {
 	cat <<-HCL
 		datacenter = "$1"
 		node_name  = "server-1"
-		encrypt    = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
+		encrypt    = "$GOSSIP_KEY"
 		acl { tokens { agent = "$CONSUL_HTTP_TOKEN" dns = "$CONSUL_HTTP_TOKEN" config_file_service_registration = "$CONSUL_HTTP_TOKEN" } }
 		tls {
 		  defaults {

@@ -1,5 +1,6 @@
 # Sourced before a page's blocks, in network, mount, process and host name
 # namespaces of the page's own. W is the page's directory, TOP the tree's.
+# GOSSIP_KEY is the key that the reader has created.
 set -Eeuo pipefail
 umask 022
 trap 'status=$?; echo "FAILED at ${AT:-the start}: $BASH_COMMAND" >&2; exit $status' ERR
@@ -104,6 +105,7 @@ needs() {
 
 . "$TOP/test/docs/testdata/furnish.sh"
 ip link set lo up
+install -m 0600 /dev/null "$W/out" # like a terminal, it shows a secret to no other user
 printf 'fail\nsilent\nshow-error\n' >"$HOME/.curlrc" # what HTTP refuses is a failed command; no meter, as at a terminal
 
 # server EXPECT NAMES, client NAMES: agents as docs/guides/cluster-by-hand.md has them, running.

@@ -5,6 +5,7 @@ cat >"$W/old.hcl" <<HCL
 client_addr = "10.0.0.9 127.0.0.1"
 HCL
 put old "$W/old.hcl" /etc/consul.d/old.hcl
+echo "encrypt = \"$GOSSIP_KEY\"" >/etc/consul.d/gossip.hcl
 server 1 server-1
 sed -i '/retry_join/d' /etc/consul.d/agent.hcl "$W/agent.hcl"
 start old

@@ -55,6 +55,7 @@ func (e *engine) buildImage() {
 func compose(t *testing.T, file string) lab.Program {
 	return lab.Program{Path: cmp.Or(os.Getenv("COMPOSE"), "docker-compose"), Env: []string{
 		"DOCKER_HOST=unix://" + socket, "DOCKER_CONFIG=" + t.TempDir(), "COMPOSE_FILE=" + file,
+		"CONSUL_GOSSIP_KEY=pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=",
 	}}
 }
 
