@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/checks"
+	"consul.internal/internal/redact"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -118,7 +119,7 @@ func (r *registrar) takeResults(ttls map[string]savedState, persisted, defined [
 		isTTL := p.def.Kind() == definition.TTLCheck
 		switch {
 		case ok && (recent || isTTL):
-			s.Output = catalog.WithoutSecrets(p.def.HTTP, s.Output)     // releases up to 0.4.0 saved the query
+			s.Output = redact.URLIn(p.def.HTTP, s.Output)               // releases up to 0.4.0 saved the query
 			s.Output = checks.Clean(s.Output, r.cfg.CheckOutputMaxSize) // the limit may have been lowered
 			if s.Unchecked {
 				s.Status = catalog.Critical

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"consul.internal/internal/redact"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 	"consul.internal/model/extcheck"
@@ -101,7 +102,7 @@ func (g *guardedDialer) quiet(ctx context.Context, p probe, failed string) extch
 // errors, because other net/http errors can quote the response or a redirect URL.
 func quietHTTP(ctx context.Context, d *definition.Check, n network) (catalog.Status, string) {
 	resp, err := request(ctx, d, &http.Client{Transport: newTransport(d, n), CheckRedirect: redirects(d)})
-	what := fmt.Sprintf("HTTP %s %s", methodOf(d), catalog.WithoutSecrets(d.HTTP, d.HTTP))
+	what := fmt.Sprintf("HTTP %s %s", methodOf(d), redact.URL(d.HTTP))
 	if err == nil {
 		_ = resp.Body.Close() // unread on purpose
 		return statusOf(resp), fmt.Sprintf("%s: %d %s", what, resp.StatusCode, http.StatusText(resp.StatusCode))

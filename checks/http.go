@@ -9,10 +9,10 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 
 	"consul.internal/internal/loopback"
+	"consul.internal/internal/redact"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -91,17 +91,14 @@ func redirects(d *definition.Check) func(*http.Request, []*http.Request) error {
 
 // httpProbe returns a probe whose output has the beginning of the response's body.
 func httpProbe(d *definition.Check, client *http.Client, maxSize int) probe {
-	shown := catalog.WithoutSecrets(d.HTTP, d.HTTP)
+	shown := redact.URL(d.HTTP)
 	return func(ctx context.Context) (catalog.Status, string) {
 		resp, err := request(ctx, d, client)
 		if errors.Is(err, context.DeadlineExceeded) {
 			return catalog.Critical, fmt.Sprintf("%s %q: no response within the timeout", methodOf(d), shown)
 		}
-		if failed, ok := errors.AsType[*url.Error](err); ok {
-			failed.URL = catalog.WithoutSecrets(failed.URL, failed.URL) // a redirect's URL may repeat the query in another form
-		}
 		if err != nil {
-			return catalog.Critical, err.Error()
+			return catalog.Critical, redact.Error(err).Error()
 		}
 		defer resp.Body.Close() //nolint:errcheck // nothing is lost: what was read is all that was wanted
 		body, err := io.ReadAll(io.LimitReader(resp.Body, int64(maxSize)))
@@ -118,7 +115,7 @@ func httpProbe(d *definition.Check, client *http.Client, maxSize int) probe {
 func withoutSecrets(d *definition.Check, p probe) probe {
 	return func(ctx context.Context) (catalog.Status, string) {
 		status, output := p(ctx)
-		return status, catalog.WithoutSecrets(d.HTTP, output)
+		return status, redact.URLIn(d.HTTP, output)
 	}
 }
 

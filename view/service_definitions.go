@@ -33,7 +33,7 @@ func WithoutDefinitions(i *catalog.Instance) *catalog.Instance {
 		if hasDefinition(c) {
 			out.Checks[n] = new(*c)
 			out.Checks[n].Definition = catalog.CheckDefinition{}
-			out.Checks[n].Output = catalog.WithoutSecrets(c.Definition.HTTP, c.Output) // release 0.3.0 puts the URL in the output
+			out.Checks[n].Output = c.ShownOutput() // release 0.3.0 puts the URL in the output
 		}
 	}
 	return &out

@@ -19,6 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"consul.internal/internal/loopback"
+	"consul.internal/internal/redact"
 	"consul.internal/internal/tlsx"
 )
 
@@ -144,6 +145,7 @@ func (r *remote) get(ctx context.Context, url string, v any) error {
 		return err
 	}
 	resp, err := r.client.Do(req)
+	err, shown := redact.Error(err), redact.URL(url)
 	if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {
 		return fmt.Errorf("%w: put the certificate of its CA into %sCACert", err, strings.TrimSuffix(r.setting(), "URL"))
 	}
@@ -153,7 +155,7 @@ func (r *remote) get(ctx context.Context, url string, v any) error {
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("the server of the JWT keys at %s returned status %s instead of 200: check %s",
-			url, resp.Status, r.setting())
+			shown, resp.Status, r.setting())
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxDocument+1))
 	switch {
@@ -161,10 +163,10 @@ func (r *remote) get(ctx context.Context, url string, v any) error {
 		return err
 	case len(text) > maxDocument:
 		return fmt.Errorf("the server of the JWT keys at %s returned more than %d bytes: check %s",
-			url, maxDocument, r.setting())
+			shown, maxDocument, r.setting())
 	}
 	if err := json.Unmarshal(text, v); err != nil {
-		return fmt.Errorf("could not decode the reply of the server of the JWT keys at %s: %w", url, err)
+		return fmt.Errorf("could not decode the reply of the server of the JWT keys at %s: %w", shown, err)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/acl/watchrights"
 	"consul.internal/internal/client/watch"
+	"consul.internal/internal/redact"
 )
 
 // maxHandlerOutput is how much of a handler's output is logged.
@@ -139,20 +140,23 @@ func (w *Runner) run(ctx context.Context, one Watch) {
 			}
 			out := &outputHead{room: maxHandlerOutput}
 			var err error
+			var output string
 			if one.URL != nil {
 				to := *one.URL
 				to.Out = out
 				err = to.Run(ctx, index, value)
+				output = redact.WebhookIn(to.Path, out.String()) // error pages quote the request
 			} else {
 				err = (&watch.Program{Args: one.Args, Out: out, Err: out}).Run(ctx, index, value)
+				output = out.String()
 			}
 			switch {
 			case ctx.Err() != nil: // stopped
 			case err != nil:
 				log.Error("Failed to run watch handler; it runs again at the next change",
-					zap.Error(err), zap.String("output", out.String()))
+					zap.Error(err), zap.String("output", output))
 			default:
-				log.Debug("Watch handler output", zap.String("output", out.String()))
+				log.Debug("Watch handler output", zap.String("output", output))
 			}
 			return nil
 		},

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"net/url"
 	"os"
 	"reflect"
 	"regexp"
 	"time"
 
 	"consul.internal/configs"
+	"consul.internal/internal/client/watch"
+	"consul.internal/internal/redact"
 )
 
 // hidden is the placeholder shown instead of a secret.
@@ -22,6 +23,7 @@ const hidden = "hidden"
 var (
 	secretFields = regexp.MustCompile(
 		`^(.*Token|.*Secret|Key|Keys|Password|Header|Headers|AddHeaders|ResponseHeaders|Body|Args|InitialManagement|AgentRecovery)$`)
+	urlStart = regexp.MustCompile(`^[A-Za-z][\w+.-]*://`)
 	// matches secrets in strings such as "provider=aws secret_access_key=..."
 	secretParts = regexp.MustCompile(`(?i)(\w*(?:secret|token|password|key)\w*\s*=\s*)(?:"(?:[^"\\]|\\.)*"|\S+)`)
 )
@@ -138,6 +140,8 @@ func fields(v reflect.Value) map[string]any {
 			if !v.Field(i).IsZero() {
 				out[f.Name] = hidden
 			}
+		case v.Type() == reflect.TypeFor[watch.URL]() && f.Name == "Path":
+			out[f.Name] = redact.Webhook(v.Field(i).String())
 		default:
 			out[f.Name] = plain(v.Field(i))
 		}
@@ -201,10 +205,10 @@ func plain(v reflect.Value) any {
 	return v.Interface()
 }
 
-// withoutSecrets redacts URL passwords and secret key=value pairs in text.
+// withoutSecrets redacts the secrets of a URL, or the secret key=value pairs in another text.
 func withoutSecrets(text string) string {
-	if u, err := url.Parse(text); err == nil && u.User != nil {
-		return u.Redacted()
+	if urlStart.MatchString(text) {
+		return redact.URL(text)
 	}
 	return secretParts.ReplaceAllString(text, "${1}"+hidden)
 }

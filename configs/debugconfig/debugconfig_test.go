@@ -54,7 +54,7 @@ service {
 // addresses and fields.
 func TestPlainHidesSecrets(t *testing.T) {
 	for in, want := range map[string]string{
-		"http://u:p@h/x": "http://u:xxxxx@h/x",
+		"http://u:p@h/x": "http://u:***@h/x",
 		"provider=aws secret_access_key=abc region=x": "provider=aws secret_access_key=hidden region=x", "10.0.0.1": "10.0.0.1",
 		`provider=os password="a b" region=x`: "provider=os password=hidden region=x",
 	} {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
+	"consul.internal/internal/redact"
 )
 
 // CheckKind identifies how a check determines health. Its values are those of catalog.Check.Type.
@@ -131,7 +131,7 @@ func (d *Check) validateNumbers() error {
 
 // validateURL rejects an invalid URL of an HTTP check. The error quotes neither credentials nor the query.
 func validateURL(text string) error {
-	shown := catalog.WithoutSecrets(text, text)
+	shown := redact.URL(text)
 	u, err := url.Parse(text)
 	switch invalid, _ := errors.AsType[*url.Error](err); {
 	case err == nil:

@@ -141,7 +141,7 @@ func ParseServer(text string) (s Server, err error) {
 func (s Server) String() string {
 	switch {
 	case s.Name == "":
-		return s.Address.String()
+		return s.Address.Full()
 	case s.Port == 0:
 		return s.Name
 	}

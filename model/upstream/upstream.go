@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+
+	"consul.internal/internal/redact"
 )
 
 // Transport says how queries travel to a server.
@@ -39,8 +41,17 @@ const (
 // At returns the address of an unencrypted DNS server.
 func At(addr netip.AddrPort) Address { return Address{Addr: addr} }
 
-// String returns the address in the form that Parse reads, with the port.
-func (a Address) String() string {
+// String returns the address for logs and replies. It omits the query of a URL, which can contain a key.
+func (a Address) String() string { return withoutQuery(a.Full()) }
+
+// withoutQuery returns the text of an address without the query of its URL. The name after # is no secret.
+func withoutQuery(text string) string {
+	withoutName, _, _ := strings.Cut(text, "#")
+	return redact.URLIn(withoutName, text)
+}
+
+// Full returns the address in the form that Parse reads, with the port.
+func (a Address) Full() string {
 	text := a.Addr.String()
 	switch a.Transport {
 	case TLS:
@@ -74,6 +85,7 @@ func Parse(text string) (a Address, err error) {
 		a.Addr, err = ParseAddr(text, PlainPort)
 		return a, err
 	}
+	text = withoutQuery(text) // from here on, only errors use it
 	rest, name, named := strings.Cut(rest, "#")
 	host, path, _ := strings.Cut(rest, "/")
 	port := uint16(tlsPort)

@@ -45,8 +45,18 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := Parse(a.String()); err != nil || again != a {
+		if again, err := Parse(a.Full()); err != nil || again != a {
 			t.Errorf("%q became %v, and then %v, %v", text, a, again, err)
 		}
 	})
+}
+
+func TestOnlyFullShowsTheQuery(t *testing.T) {
+	const full, shown = "https://10.0.0.1:443/q?key=s3cret#a", "https://10.0.0.1:443/q#a"
+	if a, err := Parse(full); err != nil || a.Full() != full || a.String() != shown {
+		t.Errorf("Parse(%s) = %s, shown as %s, %v; want it to be shown as %s", full, a.Full(), a, err, shown)
+	}
+	if _, err := Parse("https://name/q?key=s3cret"); err == nil || strings.Contains(err.Error(), "s3cret") {
+		t.Errorf("got the error %v, want one without the query", err)
+	}
 }

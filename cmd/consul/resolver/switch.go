@@ -262,7 +262,7 @@ func domainOf(s *configs.Settings) string { return strings.ToLower(strings.Trim(
 func (m *Machine) hasOwnRecursors(s *configs.Settings) bool {
 	text := m.read(recursorsFile)
 	return slices.ContainsFunc(s.DNS.Recursion.Upstreams, func(a upstream.Address) bool {
-		return !strings.Contains(text, strconv.Quote(a.String()))
+		return !strings.Contains(text, strconv.Quote(a.Full()))
 	})
 }
 
@@ -270,7 +270,7 @@ func (m *Machine) hasOwnRecursors(s *configs.Settings) bool {
 func recursorsText(servers []upstream.Address) string {
 	var quoted []string
 	for _, a := range servers {
-		if text := strconv.Quote(a.String()); !slices.Contains(quoted, text) {
+		if text := strconv.Quote(a.Full()); !slices.Contains(quoted, text) {
 			quoted = append(quoted, text)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"strconv"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"consul.internal/internal/loopback"
+	"consul.internal/internal/redact"
 )
 
 const (
@@ -108,8 +110,8 @@ func (u *URL) Run(ctx context.Context, index uint64, value any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, u.Path, bytes.NewReader(text))
-	if err != nil {
-		return err
+	if err != nil { // the error can quote any part of the URL
+		return errors.New("the watch handler has an invalid URL or method: correct http_handler_config")
 	}
 	for name, values := range u.Header {
 		for _, v := range values {
@@ -128,6 +130,9 @@ func (u *URL) Run(ctx context.Context, index uint64, value any) error {
 		TLSClientConfig:   &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: u.TLSSkipVerify},
 	}
 	resp, err := (&http.Client{Transport: transport}).Do(req)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		failed.URL = redact.Webhook(failed.URL) // the URL of the last redirect, if there was one
+	}
 	if err != nil {
 		return err
 	}
@@ -138,7 +143,7 @@ func (u *URL) Run(ctx context.Context, index uint64, value any) error {
 		return err
 	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		return fmt.Errorf("the watch handler at %s answered with status %s: see the log of that program", u.Path, resp.Status)
+		return fmt.Errorf("the watch handler at %s answered with status %s: see the log of that program", redact.Webhook(u.Path), resp.Status)
 	}
 	return nil
 }
