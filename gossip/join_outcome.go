@@ -64,7 +64,8 @@ func joinError(addr string, merged error, known []error) error {
 	}
 	const (
 		otherKey = "the gossip keys differ: this agent has none of the keys that the other encrypts with (-encrypt); " +
-			`on the agent that is locked out, set encrypt to the key that "consul keyring -list-primary" shows in the pool, and restart it; ` +
+			`on the agent that is locked out, set encrypt to the key that "consul keyring -list-primary" shows in the pool ` +
+			`(with ACLs, it needs keyring:write), and restart it; ` +
 			`if it is enrolled, run "consul status" there instead`
 		onlyOurs   = "this agent has a gossip key (-encrypt) and the other has none"
 		onlyTheirs = "the other agent has a gossip key (-encrypt) and this one has none"

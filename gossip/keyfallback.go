@@ -28,6 +28,22 @@ const (
 
 func fingerprint(key []byte) string { return fmt.Sprintf("%x", sha256.Sum256(key))[:16] }
 
+// fingerprintPrefix marks a fingerprint. The colon makes it invalid as a key.
+const fingerprintPrefix = "fingerprint:"
+
+// Fingerprints returns counts, which is keyed by base64 keys, with a fingerprint in place of each key.
+func Fingerprints(counts map[string]int) map[string]int {
+	out := make(map[string]int, len(counts))
+	for text, n := range counts {
+		key, err := ParseKey(text)
+		if err != nil { // a member can report any text
+			key = []byte(text)
+		}
+		out[fingerprintPrefix+fingerprint(key)] += n
+	}
+	return out
+}
+
 // readUsed loads the fingerprints of the keys that this agent has encrypted with. Earlier releases saved no fingerprints. In that
 // case the configured key is marked as used, because it may be an old key that was removed from the keyring.
 func (k *keyring) readUsed() error {

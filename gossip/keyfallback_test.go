@@ -120,3 +120,15 @@ func TestCheckRemoval(t *testing.T) {
 		expect(keyA, "")
 	})
 }
+
+func TestFingerprintIsNoKey(t *testing.T) {
+	shown := Fingerprints(map[string]int{keyA: 2, keyB: 2})
+	if len(shown) != 2 {
+		t.Errorf("Fingerprints of two keys = %v", shown)
+	}
+	for text, n := range shown {
+		if _, err := ParseKey(text); n != 2 || err == nil || !strings.Contains(err.Error(), "keyring:write") {
+			t.Errorf("%s has the count %d and the error %v, want 2 and the right that gets the key", text, n, err)
+		}
+	}
+}

@@ -32,6 +32,9 @@ const (
 
 // ParseKey decodes a gossip key: base64 of 16, 24 or 32 bytes.
 func ParseKey(text string) ([]byte, error) {
+	if strings.HasPrefix(text, fingerprintPrefix) {
+		return nil, fault.Newf(fault.Invalid, "this is the fingerprint of a gossip key: list the keys with a token that has keyring:write")
+	}
 	key, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "the gossip key is not base64: %w; \"consul keygen\" makes one", err)
@@ -156,7 +159,7 @@ func openKeyring(cfg Encryption, log *zap.Logger) (*keyring, error) {
 					"it is tried if no agent can be joined with the keys of the file", zap.String("file", k.path))
 			default:
 				log.Warn("the configured gossip key is not in use, because the keyring file has replaced it; "+
-					"set encrypt to the key that \"consul keyring -list-primary\" shows in the pool. "+
+					"set encrypt to the key that \"consul keyring -list-primary\" shows in the pool (with ACLs, it needs keyring:write). "+
 					"If encrypt has that key already, stop this agent, delete the file and start it", zap.String("file", k.path))
 			}
 		}

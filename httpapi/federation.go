@@ -99,15 +99,15 @@ func forEachDatacenter[T any](datacenters []string, ask func(dc string) (T, erro
 }
 
 // remoteKeyrings performs a keyring operation in the LAN pools of the other datacenters.
-func (s operatorAPI) remoteKeyrings(ctx context.Context, in *rpc.KeyringRequest) ([]rpc.KeyringPool, error) {
-	names, err := s.otherDatacenters(ctx, in.Target)
+func (s operatorAPI) remoteKeyrings(r *http.Request, in *rpc.KeyringRequest) ([]rpc.KeyringPool, error) {
+	names, err := s.otherDatacenters(r.Context(), in.Target)
 	if err != nil {
 		return nil, err
 	}
 	replies, errs := forEachDatacenter(names, func(dc string) (*rpc.KeyringReply, error) {
 		there := *in
 		there.Datacenter, there.LocalOnly = dc, true // the operation has already been applied to the WAN pool
-		return rpc.Call(ctx, s.deps.Caller, rpc.PoolKeyring, &there)
+		return s.callKeyring(r, &there)
 	})
 	var pools []rpc.KeyringPool
 	for i, dc := range names {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/fields"
@@ -40,14 +41,14 @@ func (s operatorAPI) keyring(_ http.ResponseWriter, r *http.Request) (any, error
 	if err != nil {
 		return nil, err
 	}
-	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.PoolKeyring, in)
+	out, err := s.callKeyring(r, in)
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
 	// If this datacenter could not remove the key, keep it in the remote datacenters too.
 	refused := in.Op == rpc.KeyringRemove && keyringErrors(out.Pools) != nil
 	if !in.LocalOnly && !refused && !out.OwnKeys {
-		more, err := s.remoteKeyrings(r.Context(), in)
+		more, err := s.remoteKeyrings(r, in)
 		if err != nil {
 			return nil, edge.Remote(err)
 		}
@@ -67,6 +68,27 @@ func (s operatorAPI) keyring(_ http.ResponseWriter, r *http.Request) (any, error
 		}
 	}
 	return pools, nil
+}
+
+// callKeyring performs a keyring operation in one datacenter. A server of 0.8.0 gives the keys to keyring:read, so this agent then hides
+// them itself. Delete this when 0.8.0 is no longer supported.
+func (s operatorAPI) callKeyring(r *http.Request, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {
+	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.PoolKeyring, in)
+	if err != nil || out.Screened || in.Op != rpc.KeyringList {
+		return out, err
+	}
+	who, err := s.Principal(r)
+	remote := in.Datacenter != "" && in.Datacenter != s.config().Datacenter
+	if err == nil && remote && s.deps.Guard != nil {
+		who, err = s.deps.Guard.PrincipalIn(r.Context(), in.Datacenter, in.Token)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !who.Authorizer.Allowed(acl.Keyring, "", acl.Write) {
+		out.HideKeys()
+	}
+	return out, nil
 }
 
 type keyringBody struct {

@@ -3,6 +3,7 @@ package rpc
 import (
 	"time"
 
+	"consul.internal/gossip"
 	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
 )
@@ -48,6 +49,16 @@ type KeyringReply struct {
 	Pools []KeyringPool
 	// OwnKeys is set by an enrolled server. Each pool has its own keys then, so the operation is not repeated in other datacenters.
 	OwnKeys bool `cbor:",omitempty"`
+	// Screened means that the server has replaced the keys by fingerprints, unless the token has keyring:write. Servers of 0.8.0 do not.
+	Screened bool `cbor:",omitempty"`
+}
+
+// HideKeys replaces each key by its fingerprint.
+func (r *KeyringReply) HideKeys() {
+	for i := range r.Pools {
+		p := &r.Pools[i]
+		p.Keys, p.PrimaryKeys = gossip.Fingerprints(p.Keys), gossip.Fingerprints(p.PrimaryKeys)
+	}
 }
 
 // KeyringPool aggregates the responses from one pool's members.

@@ -62,9 +62,26 @@ func (s *Server) poolKeyring(ctx context.Context, in *rpc.KeyringRequest) (*rpc.
 	if in.Op == rpc.KeyringList {
 		want = acl.Read
 	}
-	if err := s.Authorize(ctx, in.Target, acl.Keyring, "", want); err != nil {
+	v, err := s.Filter(ctx, in.Target)
+	if err == nil {
+		err = v.Need(acl.Keyring, "", want)
+	}
+	if err != nil {
 		return nil, err
 	}
+	out, err := s.keyringOfPools(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	// A key opens gossip and the server port. A dry run must not report this question, because the list works without the right.
+	if !v.Authorizer.Allowed(acl.Keyring, "", acl.Write) {
+		out.HideKeys()
+	}
+	out.Screened = true
+	return out, nil
+}
+
+func (s *Server) keyringOfPools(ctx context.Context, in *rpc.KeyringRequest) (*rpc.KeyringReply, error) {
 	if s.Enrolment.Enrolled() {
 		return s.Enrolment.Keyring(ctx, in)
 	}

@@ -108,7 +108,8 @@ func (f *Facts) joinSteps(p pool, c reach.Contact) string {
 				`and check that "consul machines" on a server lists this machine`, cmp.Or(f.ServerPort, defaultServer))
 		}
 		return `give all agents of all datacenters the same encrypt key, which "consul keyring -list-primary" shows on a member ` +
-			`that has one, and restart those that you change; see "Encrypting gossip" in docs/guides/cluster-by-hand.md`
+			`that has one (with ACLs, it needs keyring:write), and restart those that you change; ` +
+			`see "Encrypting gossip" in docs/guides/cluster-by-hand.md`
 	case reach.OtherDatacenter:
 		steps := fmt.Sprintf("if this agent belongs to that datacenter, set the key datacenter to its name; otherwise list only agents of %s in retry_join",
 			f.Datacenter)

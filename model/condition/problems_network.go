@@ -126,7 +126,7 @@ var (
 	GossipKeyDiffers = Problem{
 		Code: "gossip-key-differs", Topic: "joining", Severity: Degraded,
 		Meaning: "An agent reaches the gossip port, but cannot join.",
-		Remedy: do(`run "%s" on a member, set encrypt to that key, and restart the agent; `+
+		Remedy: do(`run "%s" on a member (with ACLs, it needs keyring:write), set encrypt to that key, and restart the agent; `+
 			`see "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
 			cmd{"consul", "keyring", "-list"}),
 	}

@@ -26,6 +26,9 @@ The command changes all members of all pools, and fails if one of them fails. A 
 not removed while a member, even a failed one, may lack the new key. Afterwards, set
 encrypt to the new key in every agent's configuration.
 
+With ACLs, a token with keyring:read lists only fingerprints. The keys themselves
+need keyring:write.
+
 In an enrolled datacenter, the command changes only the LAN pool. Its agents need no
 encrypt, and a failed one fetches the keys when it returns.`).WithClient(false).WithResult()
 	list := c.Flags.Bool("list", false, "List the installed keys.")
