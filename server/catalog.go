@@ -196,7 +196,7 @@ func (s *Server) catalogService(ctx context.Context, in *rpc.ServiceRequest) (*r
 			instances = c.instances(instances)
 			index = c.index
 		}
-		instances, err = selectInstances(authz.Readable(v, instances, v.Instance), &in.ReadOptions, in.Tags, f)
+		instances, err = selectInstances(v.Instances(instances), &in.ReadOptions, in.Tags, f)
 		out.Instances = backend.SortByDistance(s.Backend, &in.ReadOptions, instances, backend.NodeOfInstance)
 		return index, err
 	})

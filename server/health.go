@@ -32,7 +32,7 @@ func (s *Server) healthService(ctx context.Context, in *rpc.ServiceRequest) (*rp
 			instances = c.instances(instances)
 			index = c.index
 		}
-		instances, err = choose(in, f, authz.Readable(v, instances, v.Instance))
+		instances, err = choose(in, f, v.Instances(instances))
 		out.Instances = backend.SortByDistance(s.Backend, &in.ReadOptions, instances, backend.NodeOfInstance)
 		return index, err
 	})
@@ -92,7 +92,7 @@ func (s *Server) listChecks(ctx context.Context, opts *rpc.ReadOptions, rows fun
 	out := new(rpc.ChecksReply)
 	err = s.Scan(ctx, opts, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
 		index, checks := run(ws)
-		checks = authz.Readable(v, checks, v.Check)
+		checks = v.Checks(checks)
 		if len(opts.NodeMeta) > 0 {
 			nodesIndex, _ := s.CatalogState().Nodes(ws) // the result also depends on the nodes' metadata
 			index = max(index, nodesIndex)

@@ -28,7 +28,7 @@ func (s *Server) catalogInventory(ctx context.Context, in *rpc.NodeRequest) (*rp
 		all = authz.Readable(v, all, func(i *catalog.Inventory) bool { return v.Node(i.Node) })
 		for _, i := range all { // the items were built for this read, so they are safe to modify
 			i.Services = authz.Readable(v, i.Services, func(svc *catalog.Service) bool { return v.MayRead(acl.Service, svc.Name) })
-			i.Checks = authz.Readable(v, i.Checks, v.Check)
+			i.Checks = v.Checks(i.Checks)
 		}
 		out.Nodes, err = filter.Slice(f, backend.Keep(all, func(i *catalog.Inventory) bool { return backend.HasMeta(i.Meta, in.NodeMeta) }))
 		return index, err

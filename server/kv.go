@@ -152,7 +152,7 @@ func (s *Server) txnApply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnRepl
 	if failed, ok := errors.AsType[kv.TxnError](err); ok {
 		return &rpc.TxnReply{Errors: failed}, nil
 	}
-	return &rpc.TxnReply{Results: authz.Readable(v.Filter, results, v.Result)}, err
+	return &rpc.TxnReply{Results: v.Results(results)}, err
 }
 
 func (s *Server) txnRead(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnReply, error) {
@@ -182,7 +182,7 @@ func (s *Server) txnRead(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnR
 			return 0, nil
 		}
 		out.Results, err = s.Store.State().Keys().Read(ops)
-		out.Results = authz.Readable(v, out.Results, v.Result)
+		out.Results = v.Results(out.Results)
 		if failed, ok := errors.AsType[kv.TxnError](err); ok {
 			out.Errors, err = failed, nil
 		}

@@ -66,9 +66,10 @@ func endsToken(method string, in any, err error) bool {
 // mayRead reports whether a allows reading all that the reply to a request contains.
 func mayRead(a *acl.Authorizer, request, reply any) bool {
 	service := func(name string) bool { return a.Allowed(acl.Service, name, acl.Read) }
+	secret := func(c *catalog.Check) bool { return a.HidesSecretsOf(c) && !c.Definition.HasPlaceholder() }
 	instances := func(of string, all []*catalog.Instance) bool {
 		hidden := func(i *catalog.Instance) bool {
-			return !service(i.Service.Name) || !a.Allowed(acl.Node, i.Node.Name, acl.Read)
+			return !service(i.Service.Name) || !a.Allowed(acl.Node, i.Node.Name, acl.Read) || slices.ContainsFunc(i.Checks, secret)
 		}
 		return service(of) && !slices.ContainsFunc(all, hidden)
 	}

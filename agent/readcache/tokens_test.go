@@ -11,10 +11,13 @@ import (
 )
 
 // webServers answers each read with one instance of the service web on the node n1, or fails with err.
-type webServers struct{ err error }
+type webServers struct {
+	checks []*catalog.Check
+	err    error
+}
 
 func (s *webServers) Call(_ context.Context, _ string, _, out any) error {
-	instances := []*catalog.Instance{{Node: &catalog.Node{Name: "n1"}, Service: &catalog.Service{Name: "web"}}}
+	instances := []*catalog.Instance{{Node: &catalog.Node{Name: "n1"}, Service: &catalog.Service{Name: "web"}, Checks: s.checks}}
 	switch out := out.(type) {
 	case *rpc.ServicesReply:
 		out.Services = map[string][]string{"web": nil}
@@ -115,6 +118,28 @@ func TestRepliesAfterPolicyChange(t *testing.T) {
 		s.err, rules = fault.NoLeader, readAll+added
 		if got := succeeding(t.Context(), replies, rpc.Target{Token: "a"}); got != want {
 			t.Errorf("after the new rule %s, %d reads succeed without servers, want %d", added, got, want)
+		}
+	}
+}
+
+func TestSecretsOfChecksEndWithTheRight(t *testing.T) {
+	const writeWeb = `service "web" { policy = "write" } `
+	secret := &catalog.Check{Node: "n1", ServiceName: "web", Definition: catalog.CheckDefinition{Body: "s3cret"}}
+	for _, c := range []struct {
+		check *catalog.Check
+		rules string
+		want  int
+	}{
+		{secret, readAll, 1}, // only the list of services
+		{secret, readAll + writeWeb + `key "x" { policy = "read" }`, 3},
+		{secret.WithoutSecrets(), readAll, 3},
+	} {
+		s, rules := &webServers{checks: []*catalog.Check{c.check}}, readAll+writeWeb
+		replies := repliesWithRules(t, s, &rules)
+		succeeding(t.Context(), replies, rpc.Target{Token: "a"})
+		s.err, rules = fault.NoLeader, c.rules
+		if got := succeeding(t.Context(), replies, rpc.Target{Token: "a"}); got != c.want {
+			t.Errorf("with the body %s and the rules %s, %d reads succeed without servers, want %d", c.check.Definition.Body, rules, got, c.want)
 		}
 	}
 }

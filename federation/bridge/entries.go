@@ -110,9 +110,10 @@ func copyService(s *catalog.Service) *catalog.Service {
 
 // copyCheck returns the result of a check without its definition, so that no monitor runs it.
 func copyCheck(c *catalog.Check, node string) *catalog.Check {
+	output := c.ShownOutput()
 	out := &catalog.Check{
 		Node: node, CheckID: c.CheckID, Name: c.Name, Status: c.Status, Notes: c.Notes, ServiceID: c.ServiceID,
-		Output: strings.ToValidUTF8(c.Output[:min(len(c.Output), maxOutput)], ""),
+		Output: strings.ToValidUTF8(output[:min(len(output), maxOutput)], ""),
 	}
 	if catalog.EqualFold(c.CheckID, catalog.SerfHealth) {
 		out.CheckID = agentHealth

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"consul.internal/acl"
+	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/store/state"
@@ -103,7 +104,12 @@ func (v ChangeAuthorizer) needService(node string, svc *catalog.Service) error {
 
 // needCheck requires write access to the check's service, or to the node for a node-level check.
 // The last argument is the service registered together with the check, if any.
+// It also refuses a check that was read without its secrets.
 func (v ChangeAuthorizer) needCheck(node string, c *catalog.Check, with *catalog.Service) error {
+	if c.Definition.HasPlaceholder() {
+		return fault.Newf(fault.Invalid, "the definition of check %q contains the placeholder for a hidden secret: "+
+			"give the secret itself, or read the check with a token that may write it", checkID(c))
+	}
 	ofNewService := with != nil && catalog.EqualFold(cmp.Or(with.ID, with.Name), c.ServiceID)
 	if c.ServiceID != "" && ofNewService {
 		if err := v.Need(acl.Service, with.Name, acl.Write); err != nil {

@@ -123,7 +123,7 @@ func (r *Authorizer) ReadableIn(ctx context.Context, datacenter, secret string, 
 		return nil, err
 	}
 	v := &Filter{Principal: &acl.Principal{Authorizer: there.WithDefault(r.policy.Load().allow)}}
-	return Readable(v, all, v.Instance), nil
+	return v.Instances(all), nil
 }
 
 // rightsIn returns the rules that apply to a token in a remote datacenter. It returns nil for a local token, which remote

@@ -279,16 +279,26 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	}
 	out.Executed = lookups.Execution{Label: lookups.QueryLabel(q), Varying: q.IsTemplate() && s.hasService(q, out, &found)}
 	out.Instances = query.Limited(out.Instances, in.Limit)
-	if in.Brief {
-		out.Instances = query.Brief(out.Instances)
-	}
+	out.Instances = shown(out.Instances, q, in.Brief)
 	if in.Steers && found.Steered() {
 		out.Candidates = &found
-		for n := 0; in.Brief && n < len(found.Sites); n++ {
-			found.Sites[n].Instances = query.Brief(found.Sites[n].Instances)
+		for n := range found.Sites {
+			found.Sites[n].Instances = shown(found.Sites[n].Instances, q, in.Brief)
 		}
 	}
 	return out, nil
+}
+
+// shown returns the instances as the caller of q gets them. A query lends its token to every caller, but not that token's right to see
+// the secrets of checks.
+func shown(instances []*catalog.Instance, q *query.Query, brief bool) []*catalog.Instance {
+	switch {
+	case brief:
+		return query.Brief(instances)
+	case q.Token != "":
+		return authz.WithoutSecrets(instances)
+	}
+	return instances
 }
 
 // applied returns the position of this server's state.
@@ -350,7 +360,7 @@ func (s *Ops) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecut
 	index, instances := s.CatalogState().QueryInstances(ws, q.Service.Service, q.Service.Connect || connect)
 	steered, policy, drains := s.CatalogState().Steering(ws, q.Service.Service)
 	out.Service, out.DNS, out.Datacenter = q.Service.Service, q.DNS, s.Config.Datacenter
-	instances = authz.Readable(v, instances, v.Instance)
+	instances = v.Instances(instances)
 	out.Instances, out.Sorted = s.sortNear(selectShuffled(q, instances), near)
 	out.Stale = catalog.AnyStale(instances)
 

@@ -105,7 +105,7 @@ func describe(before, after any) (history.Change, bool) {
 			c.To = r.Status
 		}
 		if c.From != c.To && after != nil && c.To != catalog.Passing {
-			text := cmp.Or(r.Output, r.Notes)
+			text := cmp.Or(r.ShownOutput(), r.Notes)
 			c.Detail = strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxDetail)], ""))
 		}
 		return c, c.From != c.To

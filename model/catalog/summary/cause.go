@@ -14,7 +14,7 @@ const maxNames = 8
 // Cause is a source of failures: either one failing node check, or all of a service's failing
 // checks with the same name and status.
 type Cause struct {
-	Check *catalog.Check // the check that has been failing longest
+	Check *catalog.Check // the check that has been failing longest, without its secrets
 	Since history.Moment
 	Nodes Names
 	// Down lists the affected services whose instances are all critical; Degraded lists those that still have a usable one.
@@ -114,6 +114,11 @@ func (c Catalog) causes(since func(*catalog.Check) history.Moment) (all []*Cause
 					g.Degraded.add(service.Name, &g.lastService)
 				}
 			}
+		}
+	}
+	for _, cause := range all {
+		if cause.Check.Definition.HasSecrets() {
+			cause.Check = cause.Check.WithoutSecrets()
 		}
 	}
 	slices.SortStableFunc(all, (*Cause).Compare)

@@ -46,7 +46,7 @@ func (c Catalog) find(q Query) (found []Finding, total int) {
 	for _, it := range c.Nodes {
 		for _, check := range it.checks {
 			switch {
-			case len(q.Search) < minOutputSearch || !contains(q.Search, check.Output):
+			case len(q.Search) < minOutputSearch || !contains(q.Search, check.ShownOutput()):
 			case check.Status == catalog.Passing:
 				passing = append(passing, match{check: check})
 			default:
@@ -59,7 +59,7 @@ func (c Catalog) find(q Query) (found []Finding, total int) {
 		if i, k := m.instance, m.check; i != nil {
 			found = append(found, Finding{Node: i.Node.Name, Service: i.Service.Name, ServiceID: i.Service.ID, Status: OfInstance(i)})
 		} else {
-			found = append(found, Finding{k.Node, k.ServiceName, k.ServiceID, cmp.Or(k.Name, k.CheckID), excerpt(k.Output, q.Search), OfCheck(k)})
+			found = append(found, Finding{k.Node, k.ServiceName, k.ServiceID, cmp.Or(k.Name, k.CheckID), excerpt(k.ShownOutput(), q.Search), OfCheck(k)})
 		}
 	}
 	return found, len(all)

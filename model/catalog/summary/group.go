@@ -24,7 +24,7 @@ func Groups(causes []*Cause) (groups []*Group) {
 	for _, cause := range causes {
 		check := cause.Check
 		g := &Group{Cause: *cause, State: string(OfCheck(check))}
-		g.Text = cmp.Or(strings.TrimSpace(check.Output), strings.TrimSpace(check.Notes))
+		g.Text = cmp.Or(strings.TrimSpace(check.ShownOutput()), strings.TrimSpace(check.Notes))
 		k := key{g.State, address.ReplaceAllString(g.Text, "ADDRESS"), check.CheckID}
 		if check.ServiceID != "" {
 			g.Services, k.nodeCheck = Few([]string{check.ServiceName}), ""

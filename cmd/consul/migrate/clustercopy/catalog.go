@@ -54,6 +54,8 @@ func listExternal(ctx context.Context, c *Cluster) (*listing, error) {
 		n, filtered, err := bridge.ReadNode(ctx, reader, nodes[i].Name)
 		if filtered {
 			err = errors.New("ACLs hide some of the node's services from the token: use a management token")
+		} else if n != nil && slices.ContainsFunc(n.Checks, func(c *catalog.Check) bool { return c.Definition.HasPlaceholder() }) {
+			err = errHidden
 		}
 		switch {
 		case Fatal(err):
