@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 
 	"consul.internal/configs"
@@ -16,6 +17,14 @@ type Real struct {
 	*Agent
 	*API
 	Addr string
+	log  *testWriter
+}
+
+// Logged returns all that the agent has logged.
+func (n *Real) Logged() string {
+	n.log.mu.Lock()
+	defer n.log.mu.Unlock()
+	return n.log.text.String()
 }
 
 // StartReal starts a server and waits until it is the leader and in the catalog.
@@ -39,13 +48,13 @@ func Launch(t *testing.T, addr, token string, args ...string) *Real {
 // LaunchAt is Launch with another log level.
 func LaunchAt(t *testing.T, level, addr, token string, args ...string) *Real {
 	t.Helper()
-	n := &Real{Addr: addr}
+	n := &Real{Addr: addr, log: &testWriter{t: t}}
 	args = append([]string{"-bind=" + addr, "-client=" + addr, "-node=node-a"}, args...)
 	load := func() (*configs.Settings, error) {
 		settings, _, err := configs.Load(args, configs.SystemHost())
 		return settings, err
 	}
-	log := harness.Good(logx.New(logx.Config{Level: level, Name: "agent"}, testWriter{t}))(t)
+	log := harness.Good(logx.New(logx.Config{Level: level, Name: "agent"}, n.log))(t)
 	n.Agent = harness.Good(Open(t.Context(), harness.Good(load())(t), daemon.Options{Logger: log.Logger, Monitor: log.Listen}, load))(t)
 	t.Cleanup(func() {
 		if err := n.Close(); err != nil {
@@ -57,9 +66,16 @@ func LaunchAt(t *testing.T, level, addr, token string, args ...string) *Real {
 	return n
 }
 
-type testWriter struct{ t *testing.T }
+type testWriter struct {
+	t    *testing.T
+	mu   sync.Mutex
+	text strings.Builder
+}
 
-func (w testWriter) Write(p []byte) (int, error) {
+func (w *testWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.text.Write(p)
 	w.t.Logf("%s", strings.TrimRight(string(p), "\n"))
 	return len(p), nil
 }
