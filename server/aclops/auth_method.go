@@ -3,6 +3,7 @@ package aclops
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,6 +33,7 @@ func (o *loginOps) setMethod(ctx context.Context, in *rpc.ACLMethodSetRequest) (
 	if m.Type == acl.MethodOIDC && in.TokenNameFormat != "" {
 		return nil, fault.Newf(fault.Invalid, "Invalid Auth Method: tokens of type oidc get the person's name: leave TokenNameFormat out")
 	}
+	m.Config = withoutEmptyLogout(m.Config)
 	p, err := o.newVerifier(&m)
 	if v, ok := p.(interface{ Reach(context.Context) error }); ok && err == nil {
 		err = v.Reach(ctx)
@@ -51,6 +53,18 @@ func (o *loginOps) setMethod(ctx context.Context, in *rpc.ACLMethodSetRequest) (
 		return nil, err
 	}
 	return &rpc.ACLMethodReply{Method: o.acls().Method(m.Name)}, nil
+}
+
+// withoutEmptyLogout returns a method's configuration without the keys for logging out at the provider, if they are empty. The official
+// client always sends them. They are not stored, because a leader of an earlier release would refuse each login of the method.
+func withoutEmptyLogout(config map[string]any) map[string]any {
+	config = maps.Clone(config)
+	maps.DeleteFunc(config, func(key string, value any) bool {
+		list, isList := value.([]any)
+		empty := value == nil || value == "" || (isList && len(list) == 0)
+		return empty && (key == "OIDCLogoutURL" || key == "OIDCPostLogoutRedirectURIs")
+	})
+	return config
 }
 
 // admitNovelty refuses what would fail all logins of a method under a leader of release 0.7.0. It goes with the support for that release.

@@ -2,6 +2,7 @@ package signon_test
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"strings"
@@ -118,12 +119,21 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
+func TestConfigurationOfTheOfficialClient(t *testing.T) {
+	withSite(t, func(t *testing.T, s site) {
+		config := new(api.OIDCAuthMethodConfig).RenderToConfig()
+		maps.Copy(config, s.Config(callback))
+		s.Must(s.configure(config))
+		harness.Good(s.logIn(nil))(t)
+	})
+}
+
 func TestConfiguration(t *testing.T) {
 	withSite(t, func(t *testing.T, s site) {
 		for key, value := range map[string]any{
 			"JWTSupportedAlgs": []string{"RS256"}, "OIDCClientUsePKCE": false, "OIDCClientAssertion": map[string]string{"KeyAlgorithm": "RS256"},
 			"BoundIssuer": "x", "OIDCDiscoveryURL": "http://" + provider.IP, "AllowedRedirectURIs": []string{"http://consul.example/"},
-			"OIDCClientID": "", "OIDCClientSecret": "<hidden>", "OIDCScope": "x",
+			"OIDCClientID": "", "OIDCClientSecret": "<hidden>", "OIDCScope": "x", "OIDCLogoutURL": "https://a",
 		} {
 			config := s.Config(callback)
 			config[key] = value
