@@ -17,8 +17,8 @@ type VerifiedIdentity struct {
 	// AbsentValues and AbsentLists list the mapped claims that the JWT lacks. Absent claims are not in Value or List. Comparisons
 	// and bind names treat them as empty.
 	AbsentValues, AbsentLists []string
-	// Unknown has the absent claims that the client may have all the same, by their variable, such as list.groups. The value is
-	// ErrWithheld, or the reason why the claim could not be read. A rule that reads such a claim grants nothing.
+	// Unknown has the absent claims that the client may have all the same, by their variable, such as list.groups. The value wraps
+	// ErrWithheld, or is the reason why the claim could not be read. A rule that reads such a claim grants nothing.
 	Unknown map[string]error
 
 	ServiceAccount *ServiceAccount // set only by kubernetes auth methods

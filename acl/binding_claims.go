@@ -10,9 +10,16 @@ import (
 	"consul.internal/internal/filter"
 )
 
-// ErrWithheld means that a token only points to a claim, as Entra ID's tokens do for more than 200 groups.
-var ErrWithheld = errors.New("the provider has withheld that claim, as Entra ID does above 200 groups: " +
-	"let it send only the groups that are assigned to the application, or use app roles")
+var (
+	// ErrWithheld means that binding rules cannot rely on a claim. The errors below wrap it, and say why.
+	ErrWithheld = errors.New("withheld")
+	// ErrClaimElsewhere means that a token only points to a claim, as Entra ID's tokens do for more than 200 groups.
+	ErrClaimElsewhere = fmt.Errorf("the provider has %w that claim, as Entra ID does above 200 groups: "+
+		"let it send only the groups that are assigned to the application, or use app roles", ErrWithheld)
+	// ErrUnverifiedEmail means that a claim contains an address that the provider marks as not verified.
+	ErrUnverifiedEmail = fmt.Errorf("the provider marks that email address as not verified, so it counts as %w: "+
+		"verify the address at the provider, and log in again", ErrWithheld)
+)
 
 // UnknownClaimError means that a binding rule reads a claim in VerifiedIdentity.Unknown.
 type UnknownClaimError struct {

@@ -67,7 +67,8 @@ func (c *Client) validateLogin(all claims, a Attempt) error {
 // addUserInfo adds the claims that the ID token lacks. A provider may keep all but sub out of the token (OpenID Connect Core, section 5.4).
 // If the endpoint is unavailable, it returns the reason as unread, because only the binding rules decide whether that matters.
 func (c *Client) addUserInfo(ctx context.Context, all claims, endpoint, accessToken string) (unread, _ error) {
-	if endpoint == "" || (len(c.cfg.absent(all)) == 0 && all.text("email") != "") {
+	complete := len(c.cfg.absent(all)) == 0 && all.text("email") != "" && !c.cfg.mapsUnmarkedEmail(all)
+	if endpoint == "" || complete {
 		return nil, nil
 	}
 	failed := func(err error) error {
@@ -80,8 +81,10 @@ func (c *Client) addUserInfo(ctx context.Context, all claims, endpoint, accessTo
 	case more.text("sub") != all.text("sub"): // section 5.3.2
 		return nil, failed(errors.New("they belong to another subject than the ID token"))
 	case all["email"] == nil:
-		delete(all, "email_verified") // an address and its mark must have one source
-	case all.text("email") != more.text("email"):
+		if more["email_verified"] != nil || isVerified(all["email_verified"]) {
+			delete(all, "email_verified") // only the source of an address can confirm it
+		}
+	case !strings.EqualFold(all.text("email"), more.text("email")):
 		delete(more, "email_verified")
 	}
 	elsewhere := map[string]any{}
@@ -123,11 +126,10 @@ func (c *Client) userInfo(ctx context.Context, endpoint, accessToken string) (mo
 // followed by the subject. They are cut so that the history still shows the subject.
 func (c claims) person() string {
 	const longest, longestChosen = 255, 34
-	verified, _ := scalarText(c["email_verified"]) // some providers send a string
 	chosen := cmp.Or(c.text("preferred_username"), c.text("email"), c.text("name"),
 		c.text("upn"), c.text("unique_name"), c.text("nickname"), c.text("cognito:username"))
 	switch {
-	case verified == "true" && c.text("email") != "":
+	case isVerified(c["email_verified"]) && c.text("email") != "":
 		return printable(c.text("email"), longest)
 	case chosen == "":
 		return printable(c.text("sub"), longest)

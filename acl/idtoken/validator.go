@@ -208,12 +208,13 @@ func (v *Validator) mapClaims(all map[string]any) (*acl.VerifiedIdentity, error)
 			p.List[name] = append(p.List[name], text)
 		}
 	}
+	p.Unknown = map[string]error{}
+	withholdEmails(p, v.cfg.unverifiedEmails(all))
 	p.AbsentValues = absentNames(v.cfg.ClaimMappings, p.Value)
 	p.AbsentLists = absentNames(v.cfg.ListClaimMappings, p.List)
-	p.Unknown = map[string]error{}
 	for variable, claim := range v.cfg.absent(all) {
 		if isWithheld(all, claim) {
-			p.Unknown[variable] = acl.ErrWithheld
+			p.Unknown[variable] = acl.ErrClaimElsewhere
 		}
 	}
 	return p, nil

@@ -63,6 +63,26 @@ func TestWithheldGroups(t *testing.T) {
 	})
 }
 
+func TestUnverifiedEmail(t *testing.T) {
+	withSite(t, func(t *testing.T, s site) {
+		s.Must(s.configure(map[string]any{"ClaimMappings": map[string]string{"email": "email"}}))
+		s.bindService(`value.email == "`+provider.Person+`"`, "boss")
+		const why = "reads value.email, but the provider marks that email address as not verified"
+		none := []string{}
+		harness.Good(s.logIn(provider.Claims{"groups": none}))(t)
+		s.refusesPerson(provider.Claims{"groups": none, "email_verified": false}, why)
+		if token := harness.Good(s.logIn(provider.Claims{"email_verified": "false"}))(t); len(token.ServiceIdentities) > 0 {
+			t.Errorf("an unverified address grants %+v, want only the rights of the group", token.ServiceIdentities)
+		}
+
+		s.Behave(provider.Quirks{UserInfo: provider.Claims{"sub": "u1", "email": provider.Person, "email_verified": false}})
+		s.refusesPerson(provider.Claims{"groups": none, "email_verified": nil}, why)
+		s.Behave(provider.Quirks{UserInfo: provider.Claims{"sub": "u1", "email": provider.Person}})
+		s.refusesPerson(provider.Claims{"groups": none, "email": nil, "email_verified": false}, why)
+		harness.Good(s.logIn(provider.Claims{"groups": none, "email_verified": nil}))(t)
+	})
+}
+
 func TestUnavailableUserInfo(t *testing.T) {
 	withSite(t, func(t *testing.T, s site) {
 		s.Must(s.configure(map[string]any{"ClaimMappings": map[string]string{"given_name": "first"}}))
