@@ -29,5 +29,14 @@ func (s *Server) pages() []edge.Route {
 
 // tokenOf returns the request's token secret, falling back to the web UI's login cookie.
 func (s *Server) tokenOf(r *http.Request) string {
-	return cmp.Or(edge.Token(r), ui.Token(r, s.config().Pages.At()))
+	return cmp.Or(edge.Token(r), ui.Token(r))
+}
+
+// withoutLoginPath removes the web UI's secret login path from r, so that no log shows it and block_endpoints sees the plain path.
+func (s *Server) withoutLoginPath(r *http.Request) *http.Request {
+	cfg := s.config()
+	if !cfg.UI || cfg.Pages.Dir != "" {
+		return r
+	}
+	return ui.CutLoginPath(r, cfg.Pages.At())
 }

@@ -66,6 +66,7 @@ func (s *Server) handlerOf(routes []edge.Route) http.Handler {
 		return cmp.Or(s.tokenOf(r), s.deps.Tokens.Default())
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = s.withoutLoginPath(r)
 		if isStatePoll(r) {
 			all.ServeHTTP(w, r)
 		} else {

@@ -30,7 +30,7 @@ func TestViewersShareDrawings(t *testing.T) {
 				wg.Go(func() {
 					<-time.After(time.Duration(i) * 70 * time.Millisecond)
 					for seen := "old"; time.Since(began) < life; {
-						seen = get(h, "/ui/dc1/services?.live="+seen, fmt.Sprint(tokenCookie, "=", i%tt.tokens)).Header().Get("X-Live")
+						seen = get(h, loginPath+"dc1/services?.live="+seen, cookieOf(text(i%tt.tokens))).Header().Get("X-Live")
 					}
 				})
 			}
@@ -49,20 +49,20 @@ func TestLastKnown(t *testing.T) {
 	inOutage := func(token string) bool {
 		w.failing = rpc.CatalogSummary.Name
 		defer func() { w.failing = "" }()
-		r := get(h, "/ui/dc1/services", tokenCookie+"="+token)
+		r := get(h, loginPath+"dc1/services", cookieOf(token))
 		return r.Code == http.StatusOK && strings.Contains(r.Body.String(), "web-1") && strings.Contains(r.Body.String(), "last known state")
 	}
-	get(h, "/ui/dc1/services", tokenCookie+"=mine")
+	get(h, loginPath+"dc1/services", cookieOf("mine"))
 	if !inOutage("mine") || inOutage("other") {
 		t.Error("the last page must be shown to its token alone")
 	}
 	w.denied = true
-	get(h, "/ui/dc1/services", tokenCookie+"=mine")
+	get(h, loginPath+"dc1/services", cookieOf("mine"))
 	w.denied = false
 	if inOutage("mine") {
 		t.Error("the page outlived a refusal")
 	}
-	get(h, "/ui/dc1/services", tokenCookie+"=mine")
+	get(h, loginPath+"dc1/services", cookieOf("mine"))
 	for i := range maxLastKnown {
 		get(h, fmt.Sprint("/ui/dc1/services?q=", i))
 	}

@@ -3,6 +3,7 @@ package ui
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -14,52 +15,11 @@ import (
 	"consul.internal/rpc"
 )
 
-// tokenCookie names the session cookie that holds the user's token secret. The cookie is hidden
-// from scripts and is not sent with cross-site requests.
-const tokenCookie = "consul_ui_token"
-
 // maxSecret limits the length of a token.
 const maxSecret = 1024
 
 // userTimeout is how long a page waits for the description of the user's token.
 const userTimeout = 500 * time.Millisecond
-
-// Token returns the token from r's login cookie. It returns "" if there is no cookie, r is
-// outside the UI path, or r carries an explicit token.
-func Token(r *http.Request, path string) string {
-	if !strings.HasPrefix(r.URL.Path, path) || edge.OwnToken(r) != "" {
-		return ""
-	}
-	c, err := r.Cookie(tokenCookie)
-	if err != nil {
-		return ""
-	}
-	return c.Value
-}
-
-// withCookie copies the token from the cookie to the header, where the handlers read it.
-func (a *app) withCookie(r *http.Request) *http.Request {
-	secret := Token(r, a.path)
-	if secret == "" {
-		return r
-	}
-	r = r.Clone(r.Context())
-	r.Header.Set("X-Consul-Token", secret)
-	return r
-}
-
-// setToken stores a pasted token, or with "" forgets the token.
-func (c *call) setToken(secret string) { c.setCookie(tokenCookie, secret, false) }
-
-func (c *call) setCookie(name, value string, secure bool) {
-	cookie := &http.Cookie{
-		Name: name, Value: value, Path: c.path, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: secure || c.r.TLS != nil,
-	}
-	if value == "" {
-		cookie.MaxAge = -1
-	}
-	http.SetCookie(c.w, cookie)
-}
 
 // loginData is the template data for the login page.
 type loginData struct {
@@ -90,7 +50,7 @@ func loginPage(c *call, pg *page) error {
 		d.Failed = "Your token does not exist any more."
 		return nil
 	}
-	pg.Title, d.Token, d.MustLogOut = "Logged in", out.Token, c.hasCreatedToken()
+	pg.Title, d.Token, d.MustLogOut = "Logged in", out.Token, c.login.created
 	for _, l := range append(append([]acl.Link(nil), out.Token.Policies...), out.Token.Roles...) {
 		d.Names = append(d.Names, l.Name)
 	}
@@ -127,6 +87,7 @@ func shortAccessor(id string) string {
 // next returns the URL to redirect to after login. Targets outside this agent's UI are replaced
 // with the home page.
 func (c *call) next(to string) string {
+	to, _ = cutLoginPath(to, c.path)
 	if !strings.HasPrefix(to, c.path) || strings.HasPrefix(to, c.path+".") || strings.ContainsAny(to, "\\\r\n") {
 		return c.path
 	}
@@ -187,6 +148,32 @@ func (a *app) login(c *call) (any, error) {
 	default:
 		return again("failed")
 	}
-	c.setToken(secret)
+	c.login.created = c.login.created && secret != c.login.token // a token that stays in use is not deleted
+	c.endLogin()
+	c.startLogin(secret, false, strings.HasPrefix(c.r.Header.Get("Origin"), "https:"))
 	return c.redirect(next)
+}
+
+// endLogin makes the browser forget its token, and deletes the token if the button has created it. A pasted token may be in use
+// elsewhere. It reports whether the deletion has failed.
+func (c *call) endLogin() (remains bool) {
+	if c.login.token == "" {
+		return false
+	}
+	c.expireCookie(loginCookie, c.login.path)
+	if !c.login.created {
+		return false
+	}
+	ctx, cancel := rpc.WithTimeout(c.r.Context(), primaryTimeout)
+	defer cancel()
+	in := &rpc.ACLLogoutRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: c.login.token}}}
+	_, err := rpc.Call(ctx, c.Caller, rpc.ACLLogout, in)
+	return err != nil && !errors.Is(err, fault.UnknownToken)
+}
+
+func (c *call) logOut() (any, error) {
+	if c.endLogin() {
+		return c.redirect(c.path + ".login?failed=logout")
+	}
+	return c.redirect(c.path)
 }

@@ -5,10 +5,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,15 +25,11 @@ import (
 
 const (
 	// pendingCookie begins the name of the cookie that binds a login to its browser. Each login has its own, so two tabs do not clash.
+	// Other ports may receive it, so it holds no login path. Its nonce is useless without the state and the code.
 	pendingCookie = "consul_ui_login_"
 	// hostPrefix begins the name of a cookie that browsers take only from this very host, over HTTPS. Without it, another host of the
 	// domain could plant a login of its own, and the person would work under a stranger's name.
 	hostPrefix = "__Host-"
-	// createdCookie begins the name of a cookie with a token that the button has created, and that logging out therefore deletes. Each
-	// token has its own, because the return from the provider cannot see the strict cookie of a login in another tab.
-	createdCookie = "consul_ui_created_"
-	// maxCreated limits the tokens that one request deletes.
-	maxCreated = 32
 	// primaryTimeout limits the wait for the primary's auth methods, which a script adds to the page, and for a logout.
 	primaryTimeout = 5 * time.Second
 	// maxNext keeps the cookies of several abandoned logins within the header limit of a proxy.
@@ -82,9 +76,7 @@ func (c *call) beginSignOn() (any, error) {
 	if err != nil {
 		return c.failSignOn(err, next)
 	}
-	if c.hasCreatedToken() {
-		c.dropTokens() // an expired token, or one that this login replaces
-	}
+	c.endLogin() // the return from the provider cannot see the login that it replaces
 	secure := strings.HasPrefix(in.RedirectURI, "https:")
 	pending := url.Values{
 		"method": {method}, "nonce": {in.ClientNonce}, "next": {next}, "secure": {strconv.FormatBool(secure)},
@@ -139,9 +131,8 @@ func (c *call) finishSignOn() (any, error) {
 		return c.retrySignOn(err, pending.Get("method"), next)
 	}
 	audit.LoggedIn(c.r.Context(), out.Token.AccessorID, out.Token.Name)
-	c.setCookie(tokenCookie, out.Token.SecretID, secure)
-	c.setCookie(createdCookie+sum([]byte(out.Token.SecretID)), out.Token.SecretID, secure)
-	return c.pass(http.StatusOK, passage{Title: "Logged in", To: next, Button: "Continue"})
+	c.startLogin(out.Token.SecretID, true, secure)
+	return c.pass(http.StatusOK, passage{Title: "Logged in", To: c.belowLogin(next), Button: "Continue"})
 }
 
 // mayBePlainLoopback reports whether nothing in the request shows that the browser uses HTTPS or another host than loopback.
@@ -169,32 +160,4 @@ func (c *call) pass(status int, p passage) (any, error) {
 	p.Theme, p.Base = themeOf(c.r), c.path
 	err := c.templates["login"].ExecuteTemplate(&b, "passage", p)
 	return edge.WithCode(status, edge.Raw(b.Bytes())), err
-}
-
-// hasCreatedToken reports whether the button has created the browser's token.
-func (c *call) hasCreatedToken() bool {
-	_, err := c.r.Cookie(createdCookie + sum([]byte(edge.OwnToken(c.r))))
-	return err == nil
-}
-
-// dropTokens makes the browser forget its tokens, and reports whether one of the button's tokens stays valid. A pasted token may be in
-// use elsewhere, so it is not deleted.
-func (c *call) dropTokens() (remains bool) {
-	ctx, cancel := rpc.WithTimeout(c.r.Context(), primaryTimeout)
-	defer cancel()
-	created := slices.DeleteFunc(c.r.Cookies(), func(k *http.Cookie) bool { return !strings.HasPrefix(k.Name, createdCookie) || k.Value == "" })
-	for _, cookie := range created[:min(len(created), maxCreated)] {
-		_, err := rpc.Call(ctx, c.Caller, rpc.ACLLogout, &rpc.ACLLogoutRequest{ACLWrite: rpc.ACLWrite{Target: rpc.Target{Token: cookie.Value}}})
-		remains = remains || (err != nil && !errors.Is(err, fault.UnknownToken))
-		c.setCookie(cookie.Name, "", false)
-	}
-	c.setToken("")
-	return remains
-}
-
-func (c *call) logOut() (any, error) {
-	if c.dropTokens() {
-		return c.redirect(c.path + ".login?failed=logout")
-	}
-	return c.redirect(c.path)
 }

@@ -24,6 +24,8 @@ type call struct {
 	dc string
 	at []string // path segments after the datacenter
 	q  url.Values
+	// login is the browser's login. The URL in r is plain, without the login path.
+	login browserLogin
 	// client is the request's own context, without the time limits that with puts into r.
 	client context.Context
 	// shrink is the divisor applied to list lengths when long names would make the page
@@ -79,7 +81,7 @@ func (c *call) options() rpc.ReadOptions {
 func (c *call) current() rpc.ReadOptions { return rpc.ReadOptions{Target: c.target()} }
 
 func (c *call) redirect(to string) (any, error) {
-	http.Redirect(c.w, c.r, to, http.StatusSeeOther)
+	http.Redirect(c.w, c.r, c.belowLogin(to), http.StatusSeeOther)
 	return edge.SentResponse{}, nil
 }
 

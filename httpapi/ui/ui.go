@@ -70,7 +70,7 @@ func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", policy)
-	// "no-referrer" would make browsers send the forms' Origin as null.
+	// No Referer may show the login path to another port. "no-referrer" would make browsers send the forms' Origin as null.
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("X-Frame-Options", "DENY")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
@@ -78,7 +78,7 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err := checkAddress(r, q); err != nil {
 		return nil, err
 	}
-	r = a.withCookie(r)
+	r = withCookie(r)
 	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), a.path), "/")
 	for i, p := range parts {
 		text, err := url.PathUnescape(p)
@@ -91,7 +91,8 @@ func (a *app) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 		return a.static(w, r, parts[len(parts)-1], parts[1] == a.version)
 	}
 	h.Set("Cache-Control", "no-store")
-	c := &call{app: a, w: w, r: r, client: r.Context(), q: q, dc: parts[0], at: parts[1:]}
+	c := &call{app: a, w: w, r: r, client: r.Context(), q: q, dc: parts[0], at: parts[1:], login: loginOf(r)}
+	c.expireFormerCookies()
 	if r.Method == http.MethodPost {
 		return a.post(c)
 	}
@@ -165,6 +166,7 @@ type layoutData struct {
 	Section                     string
 	Menu                        []menuGroup
 	User                        string // who is logged in
+	LoginPath                   string // set only if the browser has sent its cookie
 	Datacenters                 []datacenterLink
 	ACLs, Token, Live           bool
 	Seen                        string
@@ -249,6 +251,9 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 		Menu: menu(), ACLs: cfg.ACLs, Token: edge.OwnToken(c.r) != "", Live: pg.live(), Seen: pg.sum(body),
 		Body: template.HTML(body), Alarm: template.HTML(pg.alarm), Query: c.q, //nolint:gosec // output of a template
 	}
+	if c.login.token != "" {
+		s.LoginPath = c.login.path
+	}
 	if s.ACLs && s.Token {
 		s.User = c.user(pg)
 	}
@@ -263,12 +268,12 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 	for _, dc := range names {
 		s.Datacenters = append(s.Datacenters, datacenterLink{dc, a.link(append([]string{dc}, pg.samePath...)...) + filters, dc == c.dc})
 	}
-	var b bytes.Buffer
+	var b strings.Builder
 	if err := a.templates[pg.template].ExecuteTemplate(&b, "layout.html", &s); err != nil {
 		return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)
 	}
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	return edge.WithCode(pg.status, edge.Raw(b.Bytes())), nil
+	return edge.WithCode(pg.status, edge.Raw(c.withLoginLinks(b.String()))), nil
 }
 
 // pageSize is the size that rendering a page counts as. A template takes milliseconds for a few hundred rows.

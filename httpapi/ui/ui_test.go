@@ -300,7 +300,7 @@ func serve(t *testing.T, w *world, acls bool, cfg Config) http.HandlerFunc {
 		t.Fatal(err)
 	}
 	return func(rw http.ResponseWriter, r *http.Request) {
-		v, err := routes[0].Handle(rw, r)
+		v, err := routes[0].Handle(rw, CutLoginPath(r, cfg.At()))
 		code := http.StatusOK
 		if s, ok := v.(edge.WithStatus); ok {
 			code, v = s.Code, s.Value
@@ -365,7 +365,7 @@ func TestHostileNames(t *testing.T) {
 	}{{evil, 3, false}, {evil, 300, false}, {strings.Repeat(evil, 100), 60, false}, {evil, 3, true}, {"plain", 0, false}} {
 		h := serve(t, &world{many: tt.many, name: tt.name, denied: tt.denied, status: catalog.Critical}, true, Config{})
 		for _, path := range everyPage(evil) {
-			w := get(h, "/ui/"+path, tokenCookie+"=secret-of-visitor")
+			w := get(h, loginPath+path, cookieOf("secret-of-visitor"))
 			page := w.Body.String()
 			if w.Header().Get("Location") != "" || len(page) < 500 {
 				t.Errorf("%.60s: %d to %s, %s", path, w.Code, w.Header().Get("Location"), page)
@@ -397,7 +397,7 @@ func TestAssets(t *testing.T) {
 	h := serve(t, &world{many: 3, name: "web"}, false, Config{Path: "pages"})
 	sum := get(h, "/pages/dc1/services").Body.Len()
 	for _, name := range []string{"app.css", "icon.svg", "app.js", "live.js", "find.js", "keyboard.js",
-		"theme.js", "morph.js", "times.js", "highlight.js", "editor.js", "copy.js", "palette.js"} {
+		"theme.js", "morph.js", "times.js", "highlight.js", "editor.js", "copy.js", "palette.js", "login.js"} {
 		w := get(h, "/pages/.static/"+name)
 		if w.Code != http.StatusOK || w.Header().Get("Content-Type") == "" {
 			t.Errorf("static file %s = %d %v, want 200 with a content type", name, w.Code, w.Header())
@@ -503,7 +503,7 @@ func TestChangeKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := post(serve(t, world, false, Config{}), "/ui/dc1/kv/", form, tokenCookie+"=mine")
+		w := post(serve(t, world, false, Config{}), loginPath+"dc1/kv/", form, cookieOf("mine"))
 		got := ""
 		if a := world.applied; a != nil {
 			got = fmt.Sprintf("%s %s %s %d", a.Verb, a.Key, a.Value, a.Index)
@@ -511,7 +511,7 @@ func TestChangeKey(t *testing.T) {
 				t.Errorf("%s: with %q in %q", tt.form, a.Token, a.Datacenter)
 			}
 		}
-		if to := w.Header().Get("Location"); got != tt.want || to != tt.to {
+		if to, _ := cutLoginPath(w.Header().Get("Location"), "/ui/"); got != tt.want || to != tt.to {
 			t.Errorf("%s: %q to %q, want %q to %q", tt.form, got, to, tt.want, tt.to)
 		}
 	}
@@ -539,10 +539,11 @@ func TestLogin(t *testing.T) {
 	} {
 		w := post(h, "/ui/.login", url.Values{"token": {" mine "}, "next": {next}})
 		cookie := w.Header().Get("Set-Cookie")
-		if w.Code != http.StatusSeeOther || w.Header().Get("Location") != want {
+		plain, path := cutLoginPath(w.Header().Get("Location"), "/ui/")
+		if w.Code != http.StatusSeeOther || plain != want || path == "" {
 			t.Errorf("%q led to %d %s", next, w.Code, w.Header().Get("Location"))
 		}
-		for _, part := range []string{tokenCookie + "=mine;", "Path=/ui/", "HttpOnly", "SameSite=Strict"} {
+		for _, part := range []string{"token=mine;", "Path=" + path + ";", "HttpOnly", "SameSite=Strict"} {
 			if !strings.Contains(cookie, part) {
 				t.Errorf("%s lacks %s", cookie, part)
 			}
@@ -554,23 +555,16 @@ func TestLogin(t *testing.T) {
 			t.Errorf("login with %.20q has headers %v, want no cookie and a redirect to the failed login", secret, w.Header())
 		}
 	}
-	if w := post(h, "/ui/.logout", nil, tokenCookie+"=mine"); !strings.Contains(w.Header().Get("Set-Cookie"), "Max-Age=0") {
+	if w := post(h, loginPath+".logout", nil, cookieOf("mine")); !strings.Contains(w.Header().Get("Set-Cookie"), "Max-Age=0") {
 		t.Errorf("logged out: %v", w.Header())
 	}
-	get(h, "/ui/dc1/services", tokenCookie+"=mine")
+	get(h, loginPath+"dc1/services", cookieOf("mine"))
 	if world.bearer() != "mine" {
 		t.Errorf("the page was made with %q", world.bearer())
 	}
 	get(h, "/ui/dc1/services")
 	if world.bearer() != "" {
 		t.Errorf("without a cookie the page was made with %q", world.bearer())
-	}
-	for path, want := range map[string]string{"/ui/dc1/nodes": "mine", "/v1/kv/a": "", "/ui/dc1/nodes?token=other": ""} {
-		r := httptest.NewRequest(http.MethodGet, path, nil)
-		r.AddCookie(&http.Cookie{Name: tokenCookie, Value: "mine"})
-		if got := Token(r, "/ui/"); got != want {
-			t.Errorf("Token for %s = %q, want %q", path, got, want)
-		}
 	}
 }
 

@@ -1,5 +1,6 @@
 // Keeps the page's part that changes up to date: the agent answers once that part
 // comes out differently than what is shown.
+import { loggedIn } from "./login.js";
 import { morph } from "./morph.js";
 import { clock } from "./times.js";
 
@@ -47,7 +48,7 @@ export function follow(decorate, shown) {
   }
 
   async function once() {
-    const url = new URL(at);
+    const url = new URL(loggedIn(at));
     url.searchParams.set(".live", seen);
     url.hash = "";
     const mine = abort;

@@ -1,4 +1,5 @@
 // Ctrl+K shows the results of the search page in a dialog.
+import { loggedIn } from "./login.js";
 
 export function palette() {
   const dialog = document.getElementById("palette");
@@ -13,7 +14,7 @@ export function palette() {
     abort?.abort();
     const { signal } = (abort = new AbortController());
     try {
-      const answer = await fetch(`${opener.href}?${new URLSearchParams({ q: input.value, ".live": "new" })}`, { signal });
+      const answer = await fetch(`${loggedIn(opener.href)}?${new URLSearchParams({ q: input.value, ".live": "new" })}`, { signal });
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       results.replaceChildren(page.querySelector(".hits, .problem") ?? page.body.textContent);
       return true;

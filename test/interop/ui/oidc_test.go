@@ -101,8 +101,8 @@ func TestOIDC(t *testing.T) {
 			b.sees("admins@corp.example")
 			b.press("Start drain")
 			b.sees("Check arrival")
-			b.open(site.base + "/ui/.login")
-			b.press("Log out")
+			b.staysLoggedIn(site.base)
+			b.logOut(site.base)
 			harness.Within(t, patience, "the logout", func() error {
 				tokens := consul(t, "", "acl", "token", "list", "-http-addr="+primary.url(""), "-token="+primary.Token)
 				if strings.Contains(tokens, "company") {

@@ -143,7 +143,9 @@ func TestOIDCAtVault(t *testing.T) {
 		resp := harness.Good(web.Do(click))(t)
 		harness.Must(t, resp.Body.Close())
 		_, address, _ := strings.Cut(resp.Header.Get("Refresh"), "url=")
-		if page := get(v.authorize(address)) + get(a.url("/ui/.login")); !strings.Contains(page, "ann (") {
+		_, onward, _ := strings.Cut(get(v.authorize(address)), `class="button main" href="`)
+		onward, _, _ = strings.Cut(onward, `"`)
+		if page := get(a.url(onward)); !strings.Contains(page, "ann (") {
 			t.Errorf("the web UI does not show the person of the %s client:\n%s", kind, page)
 		}
 		harness.Good(client.AuthMethodDelete("company", nil))(t)

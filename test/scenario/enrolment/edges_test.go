@@ -33,7 +33,7 @@ func TestMachinesPage(t *testing.T) {
 			f.T.Helper()
 			r := httptest.NewRequestWithContext(f.T.Context(), http.MethodPost, "http://localhost/ui/fra/machines", strings.NewReader(form))
 			r.RemoteAddr = from + ":1"
-			r.Header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, "Origin": {origin}, "Cookie": {"consul_ui_token=" + f.Root}}
+			r.Header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, "Origin": {origin}, "X-Consul-Token": {f.Root}}
 			w := httptest.NewRecorder()
 			f.Nodes["ui"].HTTP.Handler().ServeHTTP(w, r)
 			if w.Code != status {
