@@ -2,9 +2,14 @@ package ui
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"consul.internal/test/harness"
 )
 
 // TestTasks does what operators come for, and asks the API for the result.
@@ -77,7 +82,16 @@ func TestTasks(t *testing.T) {
 		b.follow("Edit all of it")
 		b.await("the editor", `return !!window.code && !!(code.value += 'end')`)
 		save()
-		b.await("the download", `return fetch('?download=1').then(r => r.text()).then(t => t.length === 500003)`)
+		dir := t.TempDir()
+		allow := map[string]any{"cmd": "Browser.setDownloadBehavior", "params": map[string]string{"behavior": "allow", "downloadPath": dir}}
+		b.call(http.MethodPost, "/goog/cdp/execute", allow, nil)
+		b.follow("Download")
+		harness.Within(b.t, patience, "the download", func() error {
+			if value, err := os.ReadFile(filepath.Join(dir, "large")); len(value) != 500003 {
+				return fmt.Errorf("got %d bytes (%v), want 500003", len(value), err)
+			}
+			return nil
+		})
 	})
 	b.step("maintenance", func(*testing.T) {
 		for page, node := range map[string]string{"nodes/worker": "worker", "nodes/bare": "bare",
