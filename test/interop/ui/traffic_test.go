@@ -308,7 +308,8 @@ func TestTrafficWithTokens(t *testing.T) {
 		b.await("no link to db and no button", `return !document.querySelector('#flow a[href*="/db"], [formmethod=post], #drains .button')`)
 		b.inspect("flow-reader")
 		b.tolerated = "status of 403"
-		b.run(`const f = document.querySelector('#policy form'); f.method = 'post'; f.submit()`, nil)
+		b.run(`const save = document.querySelector('#policy form').appendChild(document.createElement('button'));
+			save.formMethod = 'post'; save.click()`, nil)
 		b.sees("Not allowed")
 	})
 }
