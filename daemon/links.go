@@ -32,6 +32,10 @@ func (p serverPort) CheckSender(c net.Conn, datacenter string) (bool, error) {
 	return p.d.mux.CheckSender(c, datacenter)
 }
 
+func (p serverPort) AdmitForwarding(ctx context.Context, c net.Conn) error {
+	return p.d.mux.AdmitForwarding(ctx, c)
+}
+
 // newPaths creates the component that chooses how this server reaches each server in the WAN pool, along with its federation links.
 // It returns nil on a client agent.
 func (d *Daemon) newPaths() *paths.Paths {

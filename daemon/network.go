@@ -77,7 +77,7 @@ func wireConfig(s *configs.Settings) wire.Config {
 // openMux opens the server port. On a client it only prepares connections to servers.
 func (d *Daemon) openMux(ctx context.Context) error {
 	deps := wire.Deps{
-		Logger: d.log.Named("rpc"), TLS: d.tls.InternalRPC, NodeID: d.nodeID, Enroll: d.serveEnroll,
+		Logger: d.log.Named("rpc"), TLS: d.tls.InternalRPC, Keys: d.keys, NodeID: d.nodeID, Enroll: d.serveEnroll,
 		Datacenter: d.settings.Node.Datacenter,
 		Replaced:   d.pools.Recheck, Home: d.pools.Home,
 		ClusterID: func() string {

@@ -26,9 +26,10 @@ func (d *Daemon) newPools() *pools.Pools {
 		AcceptsLinks: s.TLS.InternalRPC.CertFile != "" || d.keeper != nil,
 	}
 	cfg.LAN.Gossip.Encryption.Managed, cfg.WAN.Gossip.Encryption.Managed = d.lanKeys, d.wanKeys
+	d.guardServerPort(&cfg)
 	deps := pools.Deps{
 		Logger: d.log, Network: d.opts.Network, Lookup: d.opts.Lookup, Expand: configs.SystemHost().Expand,
-		Paths:     d.paths,
+		Paths: d.paths, Keys: d.keys,
 		Services:  d.ownServices,
 		ClusterID: func() string { return d.store.ClusterID() },
 		Data: func() lan.Data {

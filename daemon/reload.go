@@ -68,7 +68,7 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 	if err := d.local.Reload(&next.Agent.Set); err != nil {
 		return fmt.Errorf("could not reload services and checks: %w", err)
 	}
-	errs := []error{d.tls.Reload(d.meshTLS(secured))}
+	errs := []error{d.reloadTLS(secured)}
 	for reason, n := range d.tls.CloseRefused() {
 		d.log.Info("Closed connections that the new TLS settings refuse", zap.Int("connections", n), zap.String("reason", reason))
 	}
@@ -104,6 +104,20 @@ func (d *Daemon) Reload(next *configs.Settings) error {
 		d.log.Warn("these settings changed but need a restart to take effect", zap.Strings("keys", result.NeedRestart))
 	}
 	d.log.Info("Configuration reloaded", zap.Strings("changed", result.Changed))
+	return nil
+}
+
+// reloadTLS applies the certificates and the rules for the gossip key. The server port demands one of the two at every moment.
+func (d *Daemon) reloadTLS(s *configs.Settings) error {
+	policy := keyPolicy(s)
+	meanwhile := policy
+	meanwhile.Certificates = policy.Certificates && d.tls.InternalRPC.VerifyIncoming()
+	d.keys.SetPolicy(meanwhile)
+	if err := d.tls.Reload(d.meshTLS(s)); err != nil {
+		return err
+	}
+	d.keys.SetPolicy(policy)
+	d.pools.SetKeyRole(keyRole(s))
 	return nil
 }
 

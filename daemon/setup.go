@@ -25,6 +25,7 @@ func (d *Daemon) newSetupChecker() *setupcheck.Checker {
 	}
 	return setupcheck.New(cfg, setupcheck.Deps{
 		Pools: d.pools.SetupFacts, Servers: d.pools.SetupServers, Member: d.pools.MemberPort, Links: d.federationLinks,
+		OpenPort: d.pools.OpenPort,
 		Contact:  func(datacenter, addr string) reach.Contact { return d.mux.Contact(datacenter, addr) },
 		Mirror:   func(datacenter string) view.MirrorStatus { return d.views.all.Status(datacenter) },
 		Leader:   func() bool { return d.hasLeader()() },

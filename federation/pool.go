@@ -115,6 +115,17 @@ func (p *pool) abort(servers []Server) {
 	}
 }
 
+// retire makes new calls to the server at an address use a new connection. Calls in progress finish.
+func (p *pool) retire(addr string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, c := range p.conns {
+		if c.Addr() == addr {
+			p.drop(id, false)
+		}
+	}
+}
+
 // drop removes a connection from the pool. If the server has moved, the old address is dead and
 // the connection is aborted; otherwise it is closed once its calls finish.
 func (p *pool) drop(id string, moved bool) {

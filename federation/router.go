@@ -155,6 +155,9 @@ func (r *Router) SetServers(servers []Server) {
 	r.pool.retain(byID)
 }
 
+// Retire makes new calls to the server at an address use a new connection. Calls in progress finish.
+func (r *Router) Retire(addr string) { r.pool.retire(addr) }
+
 // ownServers returns the servers of the agent's datacenter.
 func (r *Router) ownServers() *serverSet {
 	r.mu.Lock()

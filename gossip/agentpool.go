@@ -108,6 +108,17 @@ func (p *AgentPool) Servers() []ServerMember {
 	return out
 }
 
+// ClientsWithoutKeyProof returns the sorted names of the client agents that lack TagKey and have not left.
+func (p *AgentPool) ClientsWithoutKeyProof() (names []string) {
+	for _, m := range p.serfMembers() {
+		if m.Tags[TagKey] == "" && m.Tags["role"] != RoleServer && fromSerf(m).Status != StatusLeft {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Local returns this agent's own member record.
 func (p *AgentPool) Local() AgentMember { return ReadAgent(p.Pool.Local()) }
 

@@ -32,6 +32,18 @@ const (
 // TagChosen is the tag in which a server of the WAN pool announces which cluster it has chosen for another datacenter; see package wan.
 const TagChosen = "chosen"
 
+// TagKey is the tag that carries an agent's KeyRole.
+const TagKey = "key"
+
+// KeyRole says what an agent does with its gossip key at the server port; see package keyed.
+type KeyRole string
+
+const (
+	NoKeyProof KeyRole = ""     // it runs 0.8.0, is enrolled, or has no key
+	HasKey     KeyRole = "has"  // it can prove the key
+	AsksForKey KeyRole = "asks" // it is a server that also wants others to prove the key
+)
+
 // Identity is the information that this agent advertises to other members in its tags.
 type Identity struct {
 	Name       string
@@ -39,6 +51,7 @@ type Identity struct {
 	Datacenter string
 	Segment    string
 	Build      string // version, such as "1.21.0:revision"
+	Key        KeyRole
 	Extra      map[string]string
 	// Reconnect is how long other members remember this client agent after it fails; 0 means their
 	// own default. Servers cannot set it, because a forgotten server ceases to be a voter.
@@ -102,6 +115,9 @@ func (i Identity) Tags() map[string]string {
 		"role": RoleClient, "dc": i.Datacenter, "id": i.ID, "build": i.Build,
 		"vsn": "2", "vsn_min": "2", "vsn_max": "3", "segment": i.Segment,
 	})
+	if i.Key != NoKeyProof {
+		tags[TagKey] = string(i.Key)
+	}
 	if !i.Server {
 		if i.Reconnect > 0 {
 			tags[TagReconnect] = i.Reconnect.String()
@@ -161,6 +177,7 @@ type ServerMember struct {
 	// port. Both are set only for a server with a placeholder address.
 	Via   []string
 	Reach string
+	Key   KeyRole `json:",omitempty"`
 }
 
 // Address returns the "host:port" that other agents use for the server's RPC port.
@@ -185,7 +202,7 @@ func ParseServer(m Member) (ServerMember, error) {
 		ID: m.ID, Name: m.Name, Datacenter: m.Tags["dc"], Segment: m.Tags["segment"],
 		Build: m.Tags["build"], Status: m.Status, Cluster: m.Tags[TagCluster], Origin: m.Tags[TagOrigin],
 		Bootstrap: m.Tags["bootstrap"] == "1", Restore: m.Tags["restore"] == "1",
-		NonVoter: m.Tags["read_replica"] == "1" || m.Tags["nonvoter"] == "1",
+		NonVoter: m.Tags["read_replica"] == "1" || m.Tags["nonvoter"] == "1", Key: KeyRole(m.Tags[TagKey]),
 	}
 	if !validID.MatchString(s.ID) || !validDC.MatchString(s.Datacenter) || len(s.Datacenter) > maxDatacenter || !m.Addr.IsValid() {
 		return ServerMember{},

@@ -113,6 +113,7 @@ type keyring struct {
 	path string
 	mu   sync.Mutex // held while the file is written
 	kept [][]byte   // keys currently in the file
+	told [][]byte   // keys last given to Encryption.Changed
 
 	configured []byte   // first configured key, or nil
 	used       []string // fingerprints of the keys that this agent has encrypted with
@@ -207,6 +208,19 @@ const sumSuffix = ".sum"
 
 func keySum(keys [][]byte) string {
 	return fmt.Sprintf("%08x", crc32.Checksum(bytes.Join(keys, []byte{0}), crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// tell calls changed if the keys differ from those of its last call. k and changed may be nil.
+func (k *keyring) tell(changed func([][]byte)) {
+	if k == nil || changed == nil {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if keys := slices.Clone(k.GetKeys()); !slices.EqualFunc(keys, k.told, bytes.Equal) {
+		k.told = keys
+		changed(keys)
+	}
 }
 
 // save writes the file if the keys have changed.

@@ -94,6 +94,8 @@ type Deps struct {
 	Configuration func() condition.Configuration
 	// Setup returns the evidence on the agent's set-up. It is nil in some tests.
 	Setup func(context.Context) setupcheck.Facts
+	// Exposure reports a cluster that trusts its network. It may be nil.
+	Exposure func() condition.List
 	// GiveWay makes this server drop its raft history for another one. It is nil on a client agent.
 	GiveWay func(ctx context.Context, dry bool) (*lineage.Handover, error)
 	// Enrolment returns the machine's enrolment status. It is nil unless identity_dir is set.

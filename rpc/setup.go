@@ -26,6 +26,8 @@ type ContactReply struct {
 	Contact  reach.Contact // with the caller's server port
 	// Stale and Refused describe the server's copy of the names of the caller's datacenter, if that is another one.
 	Stale, Refused bool
+	// OpenPort tells another datacenter that agents of this one keep its server port open, although it has a gossip key.
+	OpenPort bool `cbor:",omitempty"`
 }
 
 // SharedSettings are the settings in which agents usually must agree.

@@ -140,6 +140,7 @@ func (p *Pool) announce(ctx context.Context) {
 		}
 		err := p.EditTags(func(tags map[string]string) {
 			delete(tags, gossip.TagOrigin)
+			cfg.Identity.Key = gossip.KeyRole(tags[gossip.TagKey]) // a reload may have changed it
 			maps.Copy(tags, cfg.gossip().Tags)
 			p.addChoices(tags)
 		})

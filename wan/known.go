@@ -28,6 +28,7 @@ type remoteServer struct {
 	Port                        uint16           // for calls
 	Seen                        time.Time        // when it was last alive, or when it left
 	Reach                       string           `json:",omitempty"` // "host:port" at which other datacenters reach the RPC port
+	Key                         gossip.KeyRole   `json:",omitempty"`
 	Left                        bool             `json:",omitempty"`
 	Level                       capability.Level `json:",omitempty"` // capability level when last seen; may be outdated
 	// Outlived is when this server saw another server of the datacenter leave by itself, while the recorded one had failed.
@@ -42,6 +43,7 @@ func toRemote(m gossip.AgentMember, seen time.Time) remoteServer {
 	return remoteServer{
 		Name: m.Name, ID: m.ID, Datacenter: m.Server.Datacenter, Build: m.Server.Build, Addr: m.AddrPort(), Port: m.Server.Addr.Port(),
 		Seen: seen, Left: m.Status == gossip.StatusLeft, Level: m.Server.Level, Reach: m.Server.Reach, pooled: m.Status,
+		Key: m.Server.Key,
 	}
 }
 
@@ -59,7 +61,7 @@ func (r remoteServer) valid() bool {
 
 // member returns the server as a failed member.
 func (r remoteServer) member() gossip.AgentMember {
-	id := gossip.Identity{ID: r.ID, Datacenter: r.Datacenter, Build: r.Build, Server: true, ServerPort: int(r.Port)}
+	id := gossip.Identity{ID: r.ID, Datacenter: r.Datacenter, Build: r.Build, Server: true, ServerPort: int(r.Port), Key: r.Key}
 	if r.Reach != "" {
 		id.Extra = map[string]string{gossip.TagReach: r.Reach}
 	}

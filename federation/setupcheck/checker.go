@@ -28,8 +28,9 @@ const (
 
 // Deps are the sources of a Checker. All of them answer from memory, except the callers.
 type Deps struct {
-	Pools   func() Pools
-	Servers func() []Server // with only the Address in each Contact
+	Pools    func() Pools
+	OpenPort func() OpenPort
+	Servers  func() []Server // with only the Address in each Contact
 	// Member returns the server port of a member that has the given identity. The port is "" for a client agent.
 	Member   func(datacenter, node, id string) (port string, ok bool)
 	Contact  func(datacenter, addr string) reach.Contact
@@ -114,7 +115,8 @@ func (c *Checker) facts(r round) Facts {
 	}
 	f := Facts{
 		Config: c.cfg, Uptime: time.Since(c.started), Leader: c.deps.Leader(), Settings: r.settings, Answers: r.answers,
-		Pools: c.deps.Pools(), Servers: c.deps.Servers(), Links: c.deps.Links(), Stale: map[string]Names{}, Refused: map[string]bool{},
+		OpenPort: c.deps.OpenPort(),
+		Pools:    c.deps.Pools(), Servers: c.deps.Servers(), Links: c.deps.Links(), Stale: map[string]Names{}, Refused: map[string]bool{},
 	}
 	if !r.at.IsZero() { // the answers must be judged by the times at which they were given
 		f.Uptime, f.Quiet = r.at.Sub(c.started), f.Quiet-time.Since(r.at)
@@ -183,6 +185,8 @@ func (c *Checker) Answer(ctx context.Context, in *rpc.ContactRequest) *rpc.Conta
 	if in.From != c.cfg.Datacenter {
 		m := c.deps.Mirror(in.From)
 		out.Stale, out.Refused = m.Stale && !isRefused(m), isRefused(m)
+		open := c.deps.OpenPort()
+		out.OpenPort = open.DemandsProof && open.hasLocalCause()
 	}
 	return out
 }

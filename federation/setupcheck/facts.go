@@ -28,6 +28,7 @@ type Facts struct {
 	Uptime   time.Duration
 	Leader   bool // the agent knows a leader
 	Settings rpc.SharedSettings
+	OpenPort OpenPort
 	Pools
 
 	Servers []Server         // the other servers of all datacenters that have an address
@@ -133,7 +134,8 @@ func (f *Facts) ReachesServers() bool { return f.Server || f.hasAnswered(f.Datac
 // Diagnose applies all rules.
 func (f *Facts) Diagnose() condition.Setup {
 	var s condition.Setup
-	for _, c := range slices.Concat(f.lanJoin(), f.wanJoin(), f.outbound(), f.inbound(), f.primary(), f.differences(), f.gossip()) {
+	found := slices.Concat(f.lanJoin(), f.wanJoin(), f.outbound(), f.inbound(), f.primary(), f.differences(), f.gossip(), f.openPort())
+	for _, c := range found {
 		if !slices.ContainsFunc(s.Findings, func(have condition.SetupFinding) bool { return have.Text == c.Text }) {
 			s.Add(c)
 		}

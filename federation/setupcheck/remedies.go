@@ -140,6 +140,8 @@ const enableWAN = "remove ports.serf_wan, or set it to a port, and restart the a
 const tlsSteps = "give both agents the same tls settings: a ca_file with the CA that has signed the other's certificate, " +
 	`and on a server a certificate from "consul tls cert create -server -dc=DATACENTER" for its own datacenter; then restart the one that you change`
 
+const keySteps = `give both agents the same encrypt key, which "consul keyring -list-primary" shows on a server, and restart the one that you change`
+
 // dialSteps returns the remedy for a server port that this agent cannot use.
 func (f *Facts) dialSteps(c reach.Contact, remote bool) string {
 	port, advertise := portOf(c.Address), "advertise_addr"
@@ -157,6 +159,8 @@ func (f *Facts) dialSteps(c reach.Contact, remote bool) string {
 			return `run "consul status" on both machines, which checks their certificates and clocks`
 		}
 		return tlsSteps
+	case reach.KeyDiffers:
+		return keySteps
 	case reach.OtherDatacenter:
 		return "give the servers there an " + advertise + " that leads to them from here"
 	case reach.OtherCluster:
@@ -175,6 +179,8 @@ func inboundSteps(c reach.Contact, advertise string) string {
 	switch c.Outcome {
 	case reach.TLS:
 		return tlsSteps
+	case reach.KeyDiffers:
+		return keySteps
 	case reach.Closed:
 		return "if this server requires TLS (verify_incoming), set the tls keys there too; otherwise check " + advertise + " and NAT forwarding"
 	case reach.OtherDatacenter:

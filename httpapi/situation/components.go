@@ -82,6 +82,7 @@ func Components() []Component {
 		{Source: Machine, topic: "dns", What: "DNS", title: "This agent has no current answers", read: (*reportBuilder).answers, everyName: true},
 		{Source: Machine, topic: "dns", What: "the load of DNS", title: "This agent falls behind its DNS queries",
 			read: (*reportBuilder).overload},
+		{Source: Machine, topic: "gossip", What: "the gossip key", read: (*reportBuilder).exposure},
 		{Source: Machine, topic: "agent", What: "the load of the API", read: (*reportBuilder).turns},
 		{Source: Machine, topic: "enrolment", What: "the enrolment", title: "The enrolment has a problem", read: (*reportBuilder).enrolment},
 		{Source: Leader, topic: "enrolment", What: "the invitations", title: "New machines cannot enrol", read: (*reportBuilder).outlook},
@@ -161,6 +162,13 @@ func (r *reportBuilder) configuration(context.Context) (condition.Reporter, erro
 	}
 	status := r.Configuration()
 	return &status, nil
+}
+
+func (r *reportBuilder) exposure(context.Context) (condition.Reporter, error) {
+	if r.Exposure == nil {
+		return condition.List{}, nil
+	}
+	return r.Exposure(), nil
 }
 
 func (r *reportBuilder) fullCopies(context.Context) (condition.Reporter, error) {

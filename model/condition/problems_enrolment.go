@@ -186,7 +186,7 @@ var (
 	}
 	TLSOff = Problem{
 		Code: "tls-off", Topic: "certificates", Severity: Advice,
-		Meaning: "Calls between agents are neither encrypted nor authenticated.",
+		Meaning: "Agents have no certificates, so at most the gossip key protects the calls between them.",
 		Remedy: do(`run "%s" and "%s", and add a tls block; see docs/guides/tls.md`,
 			cmd{"consul", "tls", "ca", "create"}, cmd{"consul", "tls", "cert", "create"}),
 	}

@@ -137,8 +137,9 @@ var (
 	}
 	GossipUnencrypted = Problem{
 		Code: "gossip-unencrypted", Topic: "gossip", Severity: Advice,
-		Meaning: "Gossip has no key.",
-		Remedy: do(`create a key with "%s", and set encrypt to that key on all agents; docs/guides/cluster-by-hand.md describes how to do it without an interruption`,
+		Meaning: "Gossip has no key. Without certificates, the server port is open to everybody too.",
+		Remedy: do(`create a key with "%s", and add the line encrypt = "THAT KEY" on all agents; `+
+			`"Encrypting gossip" in docs/guides/cluster-by-hand.md has the steps for a running cluster`,
 			cmd{"consul", "keygen"}),
 	}
 	GossipUnverified = Problem{

@@ -7,6 +7,7 @@ func setupGroup() Group {
 		JoinRefused, JoinsOtherCluster, ServerJoinsOtherCluster, SuccessorRefused, WANJoinFails,
 		JoinAddressUnusable, NotAMember, ServerUnreachable, DatacenterUnreachable, OwnPortUnreachable,
 		PrimaryUnknown, PrimaryIsSecondary, PrimariesDiffer, ACLModesDiffer, DomainsDiffer, GossipUDPBlocked, GossipSuspected,
+		ServerPortOpen,
 	}}
 }
 
@@ -108,6 +109,13 @@ var (
 		Meaning: "Gossip gets no answers over UDP, although TCP works.",
 		Remedy: do("allow UDP to port {PORT} in both directions, and check that other machines reach this one at {ADDRESS} ({KEY}); " +
 			"until then, failures are noticed later"),
+	}
+	ServerPortOpen = Problem{
+		Code: "server-port-open", Topic: "servers", Severity: Advice,
+		Meaning: "The cluster has a gossip key, but its server port is open to everybody, because some members cannot prove that key.",
+		Remedy:  do("upgrade those agents to 0.9.0 or later; a member that has failed counts until it is removed"),
+		OnlyIf:  "such a machine is gone for good",
+		Final:   do(`run "%s"`, cmd{"consul", "force-leave", "NAME"}),
 	}
 	GossipSuspected = Problem{
 		Code: "gossip-suspected", Topic: "gossip", Severity: Advice,

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
+	"consul.internal/rpc/keyed"
 )
 
 type Config struct {
@@ -73,6 +74,7 @@ type Deps struct {
 	Network Network // optional; nil uses TCP
 	Logger  *zap.Logger
 	TLS     *tlsx.Protocol // optional; nil disables TLS
+	Keys    *keyed.Guard   // optional; nil asks for no gossip key, and proves none
 	// ClusterID returns the ID of this server's raft cluster, or "" if it is unknown.
 	ClusterID func() string
 	// Home returns the cluster that this server belongs to while ClusterID is "", as during a repair. It may return "" too.

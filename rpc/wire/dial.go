@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/roundtrip"
 	"consul.internal/internal/tlsx"
 )
 
@@ -59,12 +58,10 @@ func (m *Mux) dialPort(ctx context.Context, datacenter, addr string, sendHandsha
 	defer cancel()
 	stop := context.AfterFunc(m.ctx, cancel)
 	defer stop()
-	began := time.Now()
-	raw, err := m.dialIn(ctx, datacenter, addr)
+	raw, err := m.connect(ctx, datacenter, addr, m.deps.TLS.Outgoing())
 	if err != nil {
 		return nil, fault.With(fault.Unavailable, err)
 	}
-	roundtrip.Connected(ctx, time.Since(began))
 	c := m.deps.TLS.Track(raw)
 	out, err := m.secure(ctx, c, datacenter, sendHandshake)
 	if err != nil {

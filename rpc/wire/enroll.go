@@ -8,6 +8,7 @@ import (
 	"net"
 
 	"consul.internal/internal/tlsx"
+	"consul.internal/rpc/keyed"
 )
 
 // errEnrolled signals that a connection's certificate request was served and it should be closed.
@@ -16,6 +17,9 @@ var errEnrolled = errors.New("the connection was closed as planned, after its re
 // enroll serves a connection that has no client certificate. It always returns an error, so that
 // the connection stays subject to the handshake limits and never reaches a listener.
 func (m *Mux) enroll(ctx context.Context, c net.Conn) error {
+	if err := keyed.ConnOf(c).Admit(ctx, keyed.Calls); err != nil {
+		return err
+	}
 	if err := m.deps.Enroll(ctx, c); err != nil {
 		return err
 	}
@@ -26,7 +30,7 @@ func (m *Mux) enroll(ctx context.Context, c net.Conn) error {
 func (m *Mux) DialEnroll(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.HandshakeTimeout)
 	defer cancel()
-	raw, err := m.deps.Network.Dial(ctx, addr)
+	raw, err := m.connect(ctx, "", addr, true)
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const clusterA, clusterB = "aaaaaaaa-0000-0000-0000-000000000000", "bbbbbbbb-0000-0000-0000-000000000000"
 
 // open starts a Mux on loopback.
-func open(t *testing.T, cfg wire.Config, deps wire.Deps) *wire.Mux {
+func open(t testing.TB, cfg wire.Config, deps wire.Deps) *wire.Mux {
 	t.Helper()
 	if cfg.Addr == "" {
 		cfg.Addr = "127.0.0.1:0"
@@ -42,7 +42,7 @@ func open(t *testing.T, cfg wire.Config, deps wire.Deps) *wire.Mux {
 }
 
 // dialer returns a Mux that does not listen.
-func dialer(t *testing.T, deps wire.Deps) *wire.Mux {
+func dialer(t testing.TB, deps wire.Deps) *wire.Mux {
 	t.Helper()
 	m, err := wire.New(wire.DefaultConfig(), stubs.Wire(deps))
 	if err != nil {
@@ -56,7 +56,7 @@ func dialer(t *testing.T, deps wire.Deps) *wire.Mux {
 }
 
 // echo sends everything back that one side of a Mux receives.
-func echo(t *testing.T, l net.Listener) {
+func echo(t testing.TB, l net.Listener) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -87,7 +87,7 @@ func cluster(id string) func() string { return func() string { return id } }
 
 // pki creates certificates in a directory.
 type pki struct {
-	t   *testing.T
+	t   testing.TB
 	dir string
 }
 

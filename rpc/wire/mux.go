@@ -22,6 +22,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/tlsx"
 	"consul.internal/model/reach"
+	"consul.internal/rpc/keyed"
 	"consul.internal/rpc/mtu"
 )
 
@@ -159,8 +160,11 @@ func (m *Mux) Addr() net.Addr {
 }
 
 // RequireServer returns an error unless the peer of an accepted connection would be allowed to open a raft stream. As with raft,
-// any peer qualifies if the server accepts connections without TLS.
+// any peer qualifies if the server asks for neither a certificate nor the gossip key.
 func (m *Mux) RequireServer(c net.Conn) error {
+	if err := keyed.ConnOf(c).RequireServer(); err != nil {
+		return err
+	}
 	switch c := c.(type) {
 	case *tls.Conn:
 		return m.deps.TLS.RequireServer(c.ConnectionState())
@@ -204,7 +208,7 @@ func (m *Mux) accept(l net.Listener) {
 
 // serve identifies a connection and hands it to the matching listener, or closes it on failure.
 func (m *Mux) serve(raw net.Conn) {
-	c := m.deps.TLS.Track(raw)
+	c := m.deps.TLS.Track(m.deps.Keys.Track(raw))
 	if !m.track(c) {
 		_ = c.Close()
 		return
@@ -276,6 +280,11 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 	if err != nil {
 		return nil, nil, fmt.Errorf("could not read the first byte of the connection to the server port: %w", err)
 	}
+	if first == keyed.FirstByte {
+		if first, err = m.acceptKey(ctx, c); err != nil {
+			return nil, nil, err
+		}
+	}
 	var state *tls.ConnectionState
 	if first == firstTLS {
 		t, err := m.handshake(ctx, c)
@@ -299,6 +308,9 @@ func (m *Mux) identify(ctx context.Context, c net.Conn) (net.Conn, *listener, er
 		if first, err = readByte(c); err != nil {
 			return nil, nil, fmt.Errorf("could not read the first byte of the TLS connection to the server port: %w", err)
 		}
+	}
+	if err := keyed.ConnOf(c).Admit(ctx, useOf(first)); err != nil {
+		return nil, nil, err
 	}
 	plain := state == nil && m.deps.TLS.VerifyIncoming()
 	if first == firstHandshake {
@@ -324,13 +336,11 @@ func (m *Mux) handshake(ctx context.Context, c net.Conn) (*tls.Conn, error) {
 		return nil, reach.Mark(reach.TLS, "its own connections use TLS, but the dialing server has no certificate",
 			fault.Newf(fault.Invalid, "the connection uses TLS, but this server has no certificate (tls.internal_rpc.cert_file)"))
 	}
-	select {
-	case m.slots <- struct{}{}:
-		defer func() { <-m.slots }()
-	case <-ctx.Done():
-		return nil, fault.Newf(fault.Unavailable, "too many TLS handshakes at once on the server port; the agent tries again")
+	release, err := m.takeHandshakeTurn(ctx)
+	if err != nil {
+		return nil, err
 	}
-	m.crowd.Pass(ctx)
+	defer release()
 	t := tls.Server(&prefixConn{Conn: c, prefix: []byte{firstTLS}}, m.deps.TLS.Server())
 	switch err := t.HandshakeContext(ctx); {
 	case errors.Is(err, io.EOF): // a peer that refuses the handshake sends an alert instead
@@ -339,6 +349,17 @@ func (m *Mux) handshake(ctx context.Context, c net.Conn) (*tls.Conn, error) {
 		return nil, fmt.Errorf("the TLS handshake with an agent failed: %w", handshakeError(err))
 	}
 	return t, nil
+}
+
+// takeHandshakeTurn waits until a TLS handshake may begin.
+func (m *Mux) takeHandshakeTurn(ctx context.Context) (release func(), err error) {
+	select {
+	case m.slots <- struct{}{}:
+	case <-ctx.Done():
+		return nil, fault.Newf(fault.Unavailable, "too many TLS handshakes at once on the server port; the agent tries again")
+	}
+	m.crowd.Pass(ctx)
+	return func() { <-m.slots }, nil
 }
 
 // acceptRaft validates a raft stream and answers the dialer. It reads the hello even if the stream

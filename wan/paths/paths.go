@@ -28,6 +28,7 @@ type Port interface {
 	DialPaths(ctx context.Context, datacenter, addr string) (net.Conn, error)
 	ServeForwarded(net.Conn)
 	CheckSender(c net.Conn, datacenter string) (linked bool, err error)
+	AdmitForwarding(context.Context, net.Conn) error
 }
 
 type Deps struct {

@@ -153,6 +153,9 @@ func (p *Paths) serve(c net.Conn) {
 	if err == nil {
 		linked, err = p.deps.Port.CheckSender(c, datacenter)
 	}
+	if isGossip := h.Kind == kindPackets || h.Kind == kindGossip; err == nil && !isGossip {
+		err = p.deps.Port.AdmitForwarding(ctx, c)
+	}
 	if !stop() || err != nil {
 		p.deps.Logger.Debug("refused a connection for gossip or forwarding", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
 		_ = c.Close() // the peer reports the failure

@@ -313,12 +313,16 @@ func (p *checker) protections(context.Context) {
 	} else {
 		p.found.Add(condition.ACLOff, "off: everybody who can connect to the agent can read and change everything")
 	}
-	ring := filepath.Join(p.Paths.DataDir, "serf", "local.keyring")
-	if _, err := os.Stat(ring); p.enrolled || p.Gossip.Key != "" || (p.Paths.DataDir != "" && err == nil) {
+	if p.enrolled || p.hasGossipKey() {
 		p.gossipVerification()
 		return
 	}
 	p.found.Add(condition.GossipUnencrypted, "is not encrypted: everybody who can connect to its port can join")
+}
+
+func (p *checker) hasGossipKey() bool {
+	_, err := os.Stat(filepath.Join(p.Paths.DataDir, "serf", "local.keyring"))
+	return p.Gossip.Key != "" || (p.Paths.DataDir != "" && err == nil)
 }
 
 // gossipVerification reports settings that allow unencrypted gossip even though a key is set. It

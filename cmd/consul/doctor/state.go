@@ -267,7 +267,11 @@ func (p *checker) certificates(context.Context) {
 	if p.enrolled { // the identity replaces the files of the server port
 		cfg.InternalRPC = tlsx.Part{}
 	} else if r.CertFile == "" && r.CAFile == "" && r.CAPath == "" && h.CertFile == "" {
-		p.found.Add(condition.TLSOff, "TLS is off: everybody on the network can read the traffic and connect")
+		who := "everybody on the network can read the traffic and connect"
+		if p.hasGossipKey() {
+			who = "everybody who has the gossip key can act as a server"
+		}
+		p.found.Add(condition.TLSOff, "TLS is off: %s", who)
 		return
 	}
 	settings, err := tlsx.New(cfg)

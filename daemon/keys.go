@@ -1,0 +1,52 @@
+package daemon
+
+import (
+	"consul.internal/configs"
+	"consul.internal/federation/pools"
+	"consul.internal/gossip"
+	"consul.internal/model/condition"
+	"consul.internal/rpc/keyed"
+)
+
+// guardServerPort creates d.keys if the pools have a gossip key, and lets them announce that.
+func (d *Daemon) guardServerPort(cfg *pools.Config) {
+	lan, wan := &cfg.LAN.Gossip.Encryption, &cfg.WAN.Gossip.Encryption
+	d.hasLANKey = lan.HasKeys()
+	hasWANKey := d.settings.Server.Enabled && wan.HasKeys()
+	if !d.hasLANKey && !hasWANKey {
+		return
+	}
+	d.keys = keyed.New(d.settings.Node.Datacenter, keyPolicy(d.settings), keyed.Deps{
+		Logger: d.log.Named("rpc"), Retire: func(at keyed.Place) { d.router.Retire(at.Addr) },
+	})
+	if d.hasLANKey {
+		cfg.LAN.Identity.Key, lan.Changed = keyRole(d.settings), d.keys.SetLANKeys
+	}
+	if hasWANKey {
+		cfg.WAN.Identity.Key, wan.Changed = keyRole(d.settings), d.keys.SetWANKeys
+	}
+}
+
+func keyPolicy(s *configs.Settings) keyed.Policy {
+	return keyed.Policy{
+		VerifyIncoming: s.Gossip.VerifyIncoming, VerifyOutgoing: s.Gossip.VerifyOutgoing, Certificates: s.TLS.InternalRPC.VerifyIncoming,
+	}
+}
+
+func keyRole(s *configs.Settings) gossip.KeyRole {
+	if s.Server.Enabled && !s.TLS.InternalRPC.VerifyIncoming {
+		return gossip.AsksForKey
+	}
+	return gossip.HasKey
+}
+
+// exposure reports an agent that other machines can reach, and that has neither a gossip key nor certificates.
+func (d *Daemon) exposure() (l condition.List) {
+	s := d.withSecurityOf(d.latest.Load())
+	rpc := s.TLS.InternalRPC
+	hasCertificates := rpc.VerifyIncoming || (!s.Server.Enabled && rpc.VerifyOutgoing)
+	if !d.hasLANKey && d.keeper == nil && !hasCertificates && !s.Addresses.Bind.IsLoopback() {
+		l.Add(condition.GossipUnencrypted, "this cluster trusts its network: everybody who reaches its ports can join it, and act as a server")
+	}
+	return l
+}

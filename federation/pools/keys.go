@@ -1,0 +1,130 @@
+package pools
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"consul.internal/federation/setupcheck"
+	"consul.internal/gossip"
+	"consul.internal/model/catalog/summary"
+	"consul.internal/rpc/keyed"
+)
+
+// This file tells package keyed which servers ask for the gossip key, and which members cannot prove it.
+
+// portKeys keeps a keyed.Guard up to date.
+type portKeys struct {
+	mu      sync.Mutex
+	started bool
+	open    setupcheck.OpenPort
+}
+
+// updateKeys is called whenever the members may have changed.
+func (p *Pools) updateKeys() {
+	guard, k := p.deps.Keys, &p.keys
+	if guard == nil {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var old setupcheck.OpenPort
+	if p.self.Server {
+		old = p.withoutKeyProof()
+	}
+	guard.SetPeers(keyed.Peers{Servers: p.stances(), OldServers: len(old.Servers) > 0, OldMembers: old.IsOpen()})
+	old.DemandsProof = p.self.Server && guard.DemandsProof()
+	switch {
+	case !old.DemandsProof:
+	case k.started && k.open.DemandsProof && old.IsOpen() == k.open.IsOpen():
+	case old.IsOpen():
+		p.log.Warn(`the server port accepts connections without the gossip key, because some members cannot prove it; see "consul status"`,
+			zap.String("members", summary.Few(slices.Concat(old.Servers, old.Clients, old.Datacenters)).Phrase(3)))
+	default:
+		p.log.Info("The server port requires the gossip key")
+	}
+	k.started, k.open = true, old
+}
+
+// OpenPort returns the members that keep this server's port open.
+func (p *Pools) OpenPort() setupcheck.OpenPort {
+	p.keys.mu.Lock()
+	defer p.keys.mu.Unlock()
+	return p.keys.open
+}
+
+// withoutKeyProof returns the members that cannot prove a key. A failed member counts until it is removed, because it may only have lost
+// its gossip.
+func (p *Pools) withoutKeyProof() (old setupcheck.OpenPort) {
+	for _, sv := range p.Servers() {
+		if sv.Key == gossip.NoKeyProof && sv.Status != gossip.StatusLeft {
+			old.Servers = append(old.Servers, sv.Name)
+		}
+	}
+	slices.Sort(old.Servers)
+	old.Clients = p.lan.Load().ClientsWithoutKeyProof()
+	if pool := p.wan.Load(); pool != nil {
+		datacenters := map[string]bool{}
+		for _, sv := range pool.RemoteServers() {
+			if sv.Key == gossip.NoKeyProof {
+				datacenters[sv.Datacenter] = true
+			}
+		}
+		old.Datacenters = slices.Sorted(maps.Keys(datacenters))
+	}
+	return old
+}
+
+// stances returns what is known about every server that this agent may dial. At a reused address, a live server counts.
+func (p *Pools) stances() map[keyed.Place]keyed.Stance {
+	pool := p.lan.Load()
+	servers := slices.Concat(p.list.Load().Unreached(), pool.Servers(), pool.RefusedServers())
+	if wan := p.wan.Load(); wan != nil {
+		for _, m := range wan.Members() {
+			if m.Server != nil {
+				servers = append(servers, *m.Server)
+			}
+		}
+	}
+	all, isLive := map[keyed.Place]keyed.Stance{}, map[keyed.Place]bool{}
+	for _, sv := range servers {
+		at, stance := keyed.Place{Datacenter: sv.Datacenter, Addr: sv.Address()}, stanceOf(sv)
+		if sv.Status == gossip.StatusAlive && !isLive[at] {
+			all[at], isLive[at] = stance, true
+		} else if !isLive[at] && all[at] != keyed.Asks {
+			all[at] = stance
+		}
+	}
+	return all
+}
+
+func stanceOf(sv gossip.ServerMember) keyed.Stance {
+	switch {
+	case sv.Key == gossip.AsksForKey:
+		return keyed.Asks
+	case sv.Key == gossip.NoKeyProof && sv.Status != gossip.StatusAlive:
+		return keyed.Silent
+	}
+	return keyed.DoesNotAsk
+}
+
+// SetKeyRole announces a reloaded verify_incoming in the pools that have a key.
+func (p *Pools) SetKeyRole(role gossip.KeyRole) {
+	if p.deps.Keys == nil || p.LAN() == nil {
+		return
+	}
+	edit := func(tags map[string]string) {
+		if tags[gossip.TagKey] != "" {
+			tags[gossip.TagKey] = string(role)
+		}
+	}
+	p.updateKeys()
+	var wg sync.WaitGroup
+	if pool := p.WAN(); pool != nil {
+		wg.Go(func() { _ = pool.EditTags(edit) })
+	}
+	_ = p.LAN().EditTags(edit) // the tags are set even if their broadcast times out
+	wg.Wait()
+}
