@@ -55,6 +55,9 @@ func TestWANWide(t *testing.T) {
 	}
 	path := rig.Path{RoundTrip: narrowRoundTrip}
 	for _, l := range layouts() {
+		if l == withKey { // release 0.8.0 does not encrypt its calls; delete this when it is no longer supported
+			continue
+		}
 		t.Run(string(l), func(t *testing.T) {
 			was, is := idleTraffic(t, "former", l, *former, path), idleTraffic(t, "present", l, harness.Binary(t), path)
 			if is > was*11/10 {

@@ -19,13 +19,14 @@ import (
 	"consul.internal/test/rig"
 )
 
-// This file builds two sites with TLS and ACLs at the ends of a path, and loads them with queries and small writes.
+// This file builds two sites with ACLs, and with TLS or a gossip key, at the ends of a path, and loads them with queries and small writes.
 
 // layout says how dc2 belongs to the federation of the primary datacenter dc1.
 type layout string
 
 const (
 	byHand   layout = "by-hand" // dc2 has three servers
+	withKey  layout = "keyed"   // the same with a gossip key in place of certificates
 	relayed  layout = "relayed" // also by hand; dc1 and dc2 reach only dc3, which is near dc1
 	asSite   layout = "enrolled"
 	asBranch layout = "branch"
@@ -43,7 +44,7 @@ func needPaths(t *testing.T) {
 	need(t)
 }
 
-func layouts() []layout { return []layout{byHand, relayed, asSite, asBranch} }
+func layouts() []layout { return []layout{byHand, withKey, relayed, asSite, asBranch} }
 
 // ends is a WAN whose first two datacenters have a client agent, and a service for each of endServices.
 type ends struct {
@@ -67,7 +68,7 @@ func newEnds(t *testing.T, title string, l layout, binary string, path rig.Path)
 	harness.Need(t, "ip")
 	sites := []site{{servers: 1, clients: 1}, {servers: 1, clients: 1}}
 	switch l {
-	case byHand:
+	case byHand, withKey:
 		sites[1].servers = 3
 	case relayed:
 		sites = append(sites, site{servers: 1})
@@ -128,7 +129,13 @@ func (e *ends) carried() (to, from int64) {
 }
 
 func (e *ends) configureByHand() {
-	e.secureAll()
+	if e.layout == withKey {
+		for _, a := range e.agents() {
+			a.args = append(slices.Clone(a.args), "-encrypt="+gossipKey)
+		}
+	} else {
+		e.secureAll()
+	}
 	denyByDefault(e.agents())
 	for _, dc := range e.dcs {
 		dc.token.Store(new(managementToken))

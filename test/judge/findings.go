@@ -27,6 +27,9 @@ const (
 func (w *world) watchFindings(repaired time.Duration) {
 	time.Sleep(repaired + findingLimit - w.now())
 	w.during(G19, findingWatch, w.noFindings)
+	if w.layout.Encrypted && !w.layout.TLS {
+		w.by(G20, w.now(), w.portsAreClosed)
+	}
 }
 
 // noFindings returns an error if an agent has a finding about its set-up.

@@ -2,8 +2,11 @@ package judge
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/http"
+
+	"consul.internal/test/lab"
 )
 
 const keyringPath = "/v1/operator/keyring"
@@ -57,4 +60,19 @@ func (w *world) allHaveKey(key string) error {
 		return fmt.Errorf("%d of %d members have the new gossip key", got, want)
 	}
 	return nil
+}
+
+// portsAreClosed returns an error if a server grants anything to a machine without a key, or with the key before the present one.
+func (w *world) portsAreClosed() (all error) {
+	for _, m := range w.active() {
+		if !m.Server {
+			continue
+		}
+		for _, key := range []string{"", gossipKey(w.rotations - 1)} {
+			if got := (lab.Stranger{Network: w.net.Host("10.250.0.1"), Key: key}).Gets(w.t, m.ip+":8300"); got != "" {
+				all = errors.Join(all, fmt.Errorf("%s grants %q to a stranger with the key %q", m, got, key))
+			}
+		}
+	}
+	return all
 }

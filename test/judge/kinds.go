@@ -227,7 +227,7 @@ func rareKinds() []string {
 		rootReplaced, rootMissed, "agent renamed", minorityPutBack, leavesDuringRestarts,
 		majorityLost, recoveryAbandoned, recoveryDrill,
 		addressesExchanged, replacementsWait, clientChangesSite, serverBecomesClient,
-		addressReused, neighboursExchange, clientRepointed, onlyServerLeaves,
+		addressReused, neighboursExchange, clientRepointed, onlyServerLeaves, "gossip key rotated",
 	}
 }
 

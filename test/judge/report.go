@@ -28,6 +28,7 @@ const (
 	G16         Promise = "G16"         // a server drops a history only for a majority or an operator, and saves it first
 	G18         Promise = "G18"         // federation works on far and narrow paths
 	G19         Promise = "G19"         // a healed federation has no finding about its set-up
+	G20         Promise = "G20"         // a gossip key keeps strangers from the server port
 	R7          Promise = "R7"          // a confirmed drain has arrived
 	Lookups     Promise = "lookups"     // a complete report omits no lookup at a present member
 	Logins      Promise = "logins"      // a login at a provider gives one token, which has a name and an end
