@@ -11,15 +11,16 @@ import (
 // guardServerPort creates d.keys if the pools have a gossip key, and lets them announce that.
 func (d *Daemon) guardServerPort(cfg *pools.Config) {
 	lan, wan := &cfg.LAN.Gossip.Encryption, &cfg.WAN.Gossip.Encryption
-	d.hasLANKey = lan.HasKeys()
-	hasWANKey := d.settings.Server.Enabled && wan.HasKeys()
-	if !d.hasLANKey && !hasWANKey {
+	isInWAN := d.settings.Server.Enabled && d.settings.Ports.SerfWAN > 0
+	hasLANKey, hasWANKey := lan.HasKeys(), isInWAN && wan.HasKeys()
+	d.hasPlainPool = d.keeper == nil && (!hasLANKey || (isInWAN && !hasWANKey))
+	if !hasLANKey && !hasWANKey {
 		return
 	}
 	d.keys = keyed.New(d.settings.Node.Datacenter, keyPolicy(d.settings), keyed.Deps{
 		Logger: d.log.Named("rpc"), Retire: func(at keyed.Place) { d.router.Retire(at.Addr) },
 	})
-	if d.hasLANKey {
+	if hasLANKey {
 		cfg.LAN.Identity.Key, lan.Changed = keyRole(d.settings), d.keys.SetLANKeys
 	}
 	if hasWANKey {
@@ -45,7 +46,7 @@ func (d *Daemon) exposure() (l condition.List) {
 	s := d.withSecurityOf(d.latest.Load())
 	rpc := s.TLS.InternalRPC
 	hasCertificates := rpc.VerifyIncoming || (!s.Server.Enabled && rpc.VerifyOutgoing)
-	if !d.hasLANKey && d.keeper == nil && !hasCertificates && !s.Addresses.Bind.IsLoopback() {
+	if d.hasPlainPool && !hasCertificates && !s.Addresses.Bind.IsLoopback() {
 		l.Add(condition.GossipUnencrypted, "this cluster trusts its network: everybody who reaches its ports can join it, and act as a server")
 	}
 	return l

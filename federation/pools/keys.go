@@ -56,14 +56,13 @@ func (p *Pools) OpenPort() setupcheck.OpenPort {
 }
 
 // withoutKeyProof returns the members that cannot prove a key. A failed member counts until it is removed, because it may only have lost
-// its gossip.
+// its gossip. A server that answers only at its server port does not count, because that shows no key.
 func (p *Pools) withoutKeyProof() (old setupcheck.OpenPort) {
-	for _, sv := range p.Servers() {
+	for _, sv := range p.lan.Load().Servers() {
 		if sv.Key == gossip.NoKeyProof && sv.Status != gossip.StatusLeft {
 			old.Servers = append(old.Servers, sv.Name)
 		}
 	}
-	slices.Sort(old.Servers)
 	old.Clients = p.lan.Load().ClientsWithoutKeyProof()
 	if pool := p.wan.Load(); pool != nil {
 		datacenters := map[string]bool{}
@@ -104,7 +103,7 @@ func stanceOf(sv gossip.ServerMember) keyed.Stance {
 	switch {
 	case sv.Key == gossip.AsksForKey:
 		return keyed.Asks
-	case sv.Key == gossip.NoKeyProof && sv.Status != gossip.StatusAlive:
+	case sv.Status != gossip.StatusAlive:
 		return keyed.Silent
 	}
 	return keyed.DoesNotAsk

@@ -25,9 +25,9 @@ const (
 	unlisted Stance = iota
 	// Asks is a server that wants the proof.
 	Asks
-	// DoesNotAsk is a server with verify_incoming, or a live one that cannot check the proof.
+	// DoesNotAsk is a live server that has verify_incoming, or cannot check the proof.
 	DoesNotAsk
-	// Silent is a server that could not check the proof when gossip last reached it. It may have been upgraded since.
+	// Silent is a server that did not ask when gossip last reached it. It may have been upgraded or reloaded since.
 	Silent
 )
 

@@ -268,7 +268,7 @@ func (p *checker) certificates(context.Context) {
 		cfg.InternalRPC = tlsx.Part{}
 	} else if r.CertFile == "" && r.CAFile == "" && r.CAPath == "" && h.CertFile == "" {
 		who := "everybody on the network can read the traffic and connect"
-		if p.hasGossipKey() {
+		if p.hasGossipKey() && p.Gossip.VerifyIncoming {
 			who = "everybody who has the gossip key can act as a server"
 		}
 		p.found.Add(condition.TLSOff, "TLS is off: %s", who)

@@ -57,6 +57,32 @@ func TestOldMembersKeepPortOpen(t *testing.T) {
 	})
 }
 
+// The removed server still answers at its server port, so the others go on calling it.
+func TestRemovedOldServerKeepsNothingOpen(t *testing.T) {
+	withSites(t, "1s1 1s2 1s3 1c1", firstKey, func(s site) {
+		s.passAsOld("1s3")
+		for _, other := range []string{"1s1", "1s2", "1c1"} {
+			for _, port := range []uint16{8301, 8302} {
+				s.Net.CutPort(s.Nodes["1s3"].IP, s.Nodes[other].IP, port)
+				s.Net.CutPort(s.Nodes[other].IP, s.Nodes["1s3"].IP, port)
+			}
+		}
+		s.Now("it is a member", s.grants("1s1", "", everything))
+		s.remove("1s3")
+		s.Now("it is removed", s.grants("1s1 1s2", "", ""))
+	})
+}
+
+func TestWANPoolWithoutKeyIsReported(t *testing.T) {
+	t.Parallel()
+	lab.Bubble(t, func(t *testing.T) {
+		s := site{lab.NewSites(t, "1s1", nil)}
+		harness.Write(t, filepath.Join(s.Nodes["1s1"].Dir(), "serf", "local.keyring"), fmt.Sprintf("[%q]", lab.FirstKey))
+		s.Launch()
+		s.Now("the status", s.reports("1s1", "gossip-unencrypted", "everybody"))
+	})
+}
+
 func TestWANKeyAllowsNoRaft(t *testing.T) {
 	t.Parallel()
 	const wanKey = "V0FOLWtleS1vZi1ib3RoLXNpdGVzLTAxMjM0NTY3ODk="
