@@ -20,10 +20,6 @@ bootstrap_expect = 1
 # an address that they can reach, such as "10.0.0.5" or "{{ GetPrivateIP }}".
 bind_addr = "127.0.0.1"
 
-# With such an address, also set the gossip key, which keeps other machines out.
-# Create it once with "consul keygen", and give all agents the same key.
-# encrypt = "YOUR-GOSSIP-KEY"
-
 # The addresses on which DNS and HTTP listen, separated by spaces. Commands look
 # for the agent at 127.0.0.1.
 client_addr = "127.0.0.1"
@@ -44,6 +40,7 @@ ui_config {
 # log_level = "INFO"                       # TRACE, DEBUG, INFO, WARN, ERROR
 
 # retry_join = ["10.0.0.6", "10.0.0.7"]    # other agents in this datacenter
+# encrypt    = ""                          # the gossip key; create one with "consul keygen"
 
 # To resolve names such as web.service.dc2.consul, join the datacenters.
 # primary_datacenter = "dc1"               # the first datacenter; the same on all agents
