@@ -158,9 +158,9 @@ func TestKeyStandsInForVerifyIncoming(t *testing.T) {
 		s.underLoad(func() {
 			s.reload(all, "tls { defaults { verify_incoming = false } }")
 			s.Now("without verify_incoming", s.grants(servers, "", ""), s.grants(servers, lab.FirstKey, everything))
-			time.Sleep(grace)
+			s.pass(grace)
 			s.reload(all, "tls { defaults { verify_incoming = true } }")
-			time.Sleep(grace)
+			s.pass(grace)
 		})
 		role := s.Nodes["1c1"].Pools.Servers()[s.Nodes["1s1"].ID].Key
 		s.Now("with verify_incoming again", func() error { return lab.Unless(role == gossip.HasKey, "the server's tag is %q", role) })

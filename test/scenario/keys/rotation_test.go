@@ -18,7 +18,7 @@ func TestRotationUnderLoad(t *testing.T) {
 				s.Distance("1", "2", 40*time.Millisecond)
 				s.underLoad(func() {
 					s.rotate(pause)
-					time.Sleep(grace)
+					s.pass(grace)
 				})
 				s.Now("the port", s.grants("1s1 1s2 1s3 2s1", lab.FirstKey, ""), s.grants("1s1 1s2 1s3 2s1", lab.SecondKey, everything))
 			})
@@ -34,7 +34,7 @@ func (s site) remove(key string) {
 		return lab.Unless(m.Status == gossip.StatusFailed, "it is %s", m.Status)
 	})
 	harness.Good(s.request("1s1", "PUT /v1/agent/force-leave/"+key+"?prune"))(s.T)
-	time.Sleep(5 * time.Second)
+	s.pass(5 * time.Second)
 }
 
 func (s site) isLockedOut(key string) lab.Look {
@@ -71,7 +71,7 @@ func TestRotationEndsOpenConnections(t *testing.T) {
 		harness.Good(s.request("1c2", "GET /v1/kv/key?raw"))(s.T)
 		s.Now("it is subscribed", s.Answers("1c2", "web.service", "NOERROR 10.9.0.1"))
 		s.rotate(time.Second)
-		time.Sleep(grace)
+		s.pass(grace)
 		s.Place("1s1", "web", "10.9.0.9")
 		s.Consistently(20*time.Second, "it has the former key", s.isLockedOut("1c2"))
 		s.Now("it has not got the change", s.Answers("1c2", "web.service", "NOERROR stale 10.9.0.1"))
@@ -89,7 +89,7 @@ func TestThreeRounds(t *testing.T) {
 			s.Now("after round 2", s.grants(servers, "", everything))
 			s.reload(all, "encrypt_verify_incoming = true")
 			s.Now("after round 3", s.grants(servers, "", ""))
-			time.Sleep(grace)
+			s.pass(grace)
 		})
 	})
 }

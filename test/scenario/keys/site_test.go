@@ -44,6 +44,9 @@ func withSites(t *testing.T, keys string, hcl func(key string) string, test func
 	})
 }
 
+// pass lets fake time pass.
+func (site) pass(d time.Duration) { time.Sleep(d) }
+
 func (s site) request(at, line string) (string, error) {
 	status, body := s.Nodes[at].Send(s.Token, line)
 	return body, lab.Unless(status == http.StatusOK, "%.40s at %s: %d %s", line, at, status, body)
@@ -95,7 +98,7 @@ func (s site) rotate(pause time.Duration) {
 	s.T.Helper()
 	for _, step := range [][2]string{{"POST", lab.SecondKey}, {"PUT", lab.SecondKey}, {"DELETE", lab.FirstKey}} {
 		harness.Good(s.request("1s1", fmt.Sprintf(`%s /v1/operator/keyring {"Key":%q}`, step[0], step[1])))(s.T)
-		time.Sleep(pause)
+		s.pass(pause)
 	}
 }
 
@@ -106,7 +109,7 @@ func (s site) reload(keys, hcl string) {
 		n := s.Nodes[key]
 		n.Args = append(n.Args, "-hcl="+hcl)
 		s.Must(n.Reload(harness.Good(n.Load())(s.T)))
-		time.Sleep(time.Second)
+		s.pass(time.Second)
 	}
 }
 
