@@ -41,9 +41,17 @@ func keyRole(s *configs.Settings) gossip.KeyRole {
 	return gossip.HasKey
 }
 
-// exposure reports an agent that other machines can reach, and that has neither a gossip key nor certificates.
-func (d *Daemon) exposure() (l condition.List) {
-	s := d.withSecurityOf(d.latest.Load())
+// exposure reports a gossip key that protects less than an operator may think. It also reports an agent that other machines can reach,
+// and that has neither a key nor certificates.
+func (d *Daemon) exposure() condition.List {
+	s, l := d.withSecurityOf(d.latest.Load()), d.pools.KeyringNotes()
+	switch unverified := condition.GossipUnverified.As(condition.Advice); {
+	case d.keys == nil:
+	case !s.Gossip.VerifyOutgoing:
+		l.Add(unverified.With("encrypt_verify_outgoing"), "encrypt_verify_outgoing is false, so this agent does not encrypt with its gossip key")
+	case !s.Gossip.VerifyIncoming:
+		l.Add(unverified.With("encrypt_verify_incoming"), "encrypt_verify_incoming is false, so this agent accepts everybody without the gossip key")
+	}
 	rpc := s.TLS.InternalRPC
 	hasCertificates := rpc.VerifyIncoming || (!s.Server.Enabled && rpc.VerifyOutgoing)
 	if d.hasPlainPool && !hasCertificates && !s.Addresses.Bind.IsLoopback() {

@@ -108,10 +108,10 @@ func (p *AgentPool) Servers() []ServerMember {
 	return out
 }
 
-// ClientsWithoutKeyProof returns the sorted names of the client agents that lack TagKey and have not left.
+// ClientsWithoutKeyProof returns the sorted names of the client agents for which LacksKeyProof holds.
 func (p *AgentPool) ClientsWithoutKeyProof() (names []string) {
 	for _, m := range p.serfMembers() {
-		if m.Tags[TagKey] == "" && m.Tags["role"] != RoleServer && fromSerf(m).Status != StatusLeft {
+		if m.Tags[TagKey] == "" && m.Tags["role"] != RoleServer && LacksKeyProof(NoKeyProof, m.Tags["build"], fromSerf(m).Status) {
 			names = append(names, m.Name)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/version"
 	"consul.internal/model/capability"
 	"consul.internal/model/reach"
 )
@@ -43,6 +44,12 @@ const (
 	HasKey     KeyRole = "has"  // it can prove the key
 	AsksForKey KeyRole = "asks" // it is a server that also wants others to prove the key
 )
+
+// LacksKeyProof reports whether a member has the gossip key, but cannot prove it. A failed member of 0.8.0 counts until it is removed,
+// because it may only have lost its gossip. A later release lacks the tag if it has no key, so such a member counts only while it gossips.
+func LacksKeyProof(role KeyRole, build string, status Status) bool {
+	return role == NoKeyProof && status != StatusLeft && (status != StatusFailed || !version.IsRelease9OrLater(build))
+}
 
 // Identity is the information that this agent advertises to other members in its tags.
 type Identity struct {

@@ -83,6 +83,9 @@ func (k *keyring) fallback() []byte {
 	return k.configured
 }
 
+// IgnoresConfiguredKey reports whether the keyring file has kept this member from ever encrypting with its configured key.
+func (p *Pool) IgnoresConfiguredKey() bool { return p.keys.fallback() != nil }
+
 // replace makes key the only key.
 func (k *keyring) replace(key []byte) error {
 	errs := []error{k.AddKey(key), k.UseKey(key)}

@@ -94,7 +94,7 @@ type Deps struct {
 	Configuration func() condition.Configuration
 	// Setup returns the evidence on the agent's set-up. It is nil in some tests.
 	Setup func(context.Context) setupcheck.Facts
-	// Exposure reports a cluster that trusts its network. It may be nil.
+	// Exposure reports a missing or ineffective gossip key. It may be nil.
 	Exposure func() condition.List
 	// GiveWay makes this server drop its raft history for another one. It is nil on a client agent.
 	GiveWay func(ctx context.Context, dry bool) (*lineage.Handover, error)

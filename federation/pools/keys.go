@@ -3,6 +3,7 @@ package pools
 import (
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"go.uber.org/zap"
@@ -10,6 +11,7 @@ import (
 	"consul.internal/federation/setupcheck"
 	"consul.internal/gossip"
 	"consul.internal/model/catalog/summary"
+	"consul.internal/model/condition"
 	"consul.internal/rpc/keyed"
 )
 
@@ -55,11 +57,11 @@ func (p *Pools) OpenPort() setupcheck.OpenPort {
 	return p.keys.open
 }
 
-// withoutKeyProof returns the members that cannot prove a key. A failed member counts until it is removed, because it may only have lost
-// its gossip. A server that answers only at its server port does not count, because that shows no key.
+// withoutKeyProof returns the members that cannot prove a key. A server that answers only at its server port does not count,
+// because that shows no key.
 func (p *Pools) withoutKeyProof() (old setupcheck.OpenPort) {
 	for _, sv := range p.lan.Load().Servers() {
-		if sv.Key == gossip.NoKeyProof && sv.Status != gossip.StatusLeft {
+		if gossip.LacksKeyProof(sv.Key, sv.Build, sv.Status) {
 			old.Servers = append(old.Servers, sv.Name)
 		}
 	}
@@ -67,7 +69,7 @@ func (p *Pools) withoutKeyProof() (old setupcheck.OpenPort) {
 	if pool := p.wan.Load(); pool != nil {
 		datacenters := map[string]bool{}
 		for _, sv := range pool.RemoteServers() {
-			if sv.Key == gossip.NoKeyProof {
+			if gossip.LacksKeyProof(sv.Key, sv.Build, sv.Status) {
 				datacenters[sv.Datacenter] = true
 			}
 		}
@@ -107,6 +109,34 @@ func stanceOf(sv gossip.ServerMember) keyed.Stance {
 		return keyed.Silent
 	}
 	return keyed.DoesNotAsk
+}
+
+// KeyringNotes reports keyrings that differ from what an operator expects: the key in encrypt has never been in use, or a rotation is
+// unfinished.
+func (p *Pools) KeyringNotes() (l condition.List) {
+	if p.deps.Keys == nil || p.LAN() == nil {
+		return nil
+	}
+	var ignoring, several []string
+	note := func(name string, pool *gossip.Pool) {
+		if pool.IgnoresConfiguredKey() {
+			ignoring = append(ignoring, name)
+		} else if pool.Keys() > 1 {
+			several = append(several, name)
+		}
+	}
+	note("LAN", p.LAN().Pool)
+	if pool := p.WAN(); pool != nil {
+		note("WAN", pool.Pool)
+	}
+	if len(ignoring) > 0 {
+		l.Add(condition.GossipKeyUnused, "the key in encrypt is not in use for %s gossip, because the keyring in data_dir/serf takes "+
+			"precedence; its keys still admit machines", strings.Join(ignoring, " and "))
+	}
+	if len(several) > 0 {
+		l.Add(condition.GossipKeysSeveral, "several keys are installed for %s gossip, and each of them admits a machine", strings.Join(several, " and "))
+	}
+	return l
 }
 
 // SetKeyRole announces a reloaded verify_incoming in the pools that have a key.

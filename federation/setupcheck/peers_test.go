@@ -38,6 +38,7 @@ func (p *peer) checker(own rpc.SharedSettings) *Checker {
 		Servers:  func() []Server { return []Server{{Name: "b", Datacenter: "dc2", Alive: true}} },
 		Contact:  func(_, _ string) reach.Contact { return reach.Contact{} },
 		Links:    func() []condition.Link { return nil },
+		OpenPort: func() OpenPort { return OpenPort{} },
 		Mirror:   func(string) view.MirrorStatus { return view.MirrorStatus{} },
 		Leader:   func() bool { return true },
 		Settings: func(context.Context) rpc.SharedSettings { return own },

@@ -7,7 +7,7 @@ func networkGroup() Group {
 		AddressLost, AddressAmbiguous, AddressMissing, AddressIsLoopback, AddressForGuests, HTTPNotOnLoopback, PortClosed, PortTaken,
 		PortPrivileged, PortUnusable, PortsUnchecked, NoJoinAddress, OneJoinAddress, JoinsOnlyItself, JoinTemplateInvalid, JoinNameUnknown,
 		JoinProviderFails, JoinProviderUnchecked, JoinUnreachable, GossipKeyMissing, GossipKeyDiffers, GossipBlocked,
-		GossipUnencrypted, GossipUnverified, MemberFailed, AgentsDisconnected, NodeRunsTwice,
+		GossipUnencrypted, GossipUnverified, GossipKeyUnused, GossipKeysSeveral, MemberFailed, AgentsDisconnected, NodeRunsTwice,
 	}}
 }
 
@@ -138,6 +138,7 @@ var (
 	GossipUnencrypted = Problem{
 		Code: "gossip-unencrypted", Topic: "gossip", Severity: Advice,
 		Meaning: "Gossip has no key. Without certificates, the server port is open to everybody too.",
+		Follows: []Code{"gossip-key-differs", "wan-join-fails"}, // the other agents may have a key already
 		Remedy: do(`create a key with "%s", and add the line encrypt = "THAT KEY" on all agents; `+
 			`"Encrypting gossip" in docs/guides/cluster-by-hand.md has the steps for a running cluster`,
 			cmd{"consul", "keygen"}),
@@ -147,6 +148,19 @@ var (
 		Meaning: "Gossip has a key, but plain text is still sent or accepted.",
 		Remedy: do(`once all agents have the key, remove {KEY} and run %s, in the order of "Encrypting gossip" in docs/guides/cluster-by-hand.md`,
 			cmd{"consul", "reload"}),
+	}
+	GossipKeyUnused = Problem{
+		Code: "gossip-key-unused", Topic: "gossip", Severity: Advice,
+		Meaning: "The key in encrypt has never been in use, because the saved keyring takes precedence.",
+		Follows: []Code{"gossip-key-differs"},
+		Remedy: do(`if encrypt is right, install and use that key, and remove the former one, as in "Replacing the gossip key" in `+
+			`docs/guides/cluster-by-hand.md; otherwise set encrypt to the key that "%s" shows`, cmd{"consul", "keyring", "-list-primary"}),
+	}
+	GossipKeysSeveral = Problem{
+		Code: "gossip-keys-several", Topic: "gossip", Severity: Advice,
+		Meaning: "A keyring has more than one key, as during a rotation.",
+		Remedy: do(`finish the steps of "Replacing the gossip key" in docs/guides/cluster-by-hand.md; "%s" shows the keys`,
+			cmd{"consul", "keyring", "-list"}),
 	}
 	MemberFailed = Problem{
 		Code: "member-failed", Topic: "agent", Severity: Advice,

@@ -113,10 +113,10 @@ var (
 	ServerPortOpen = Problem{
 		Code: "server-port-open", Topic: "servers", Severity: Advice,
 		Meaning: "The cluster has a gossip key, but its server port is open to everybody, because some members cannot prove that key.",
-		Remedy: do("upgrade those that run 0.8.0; for enrolled ones, give the other agents certificates and verify_incoming " +
+		Remedy: do("upgrade those of the previous release; for enrolled ones, give the other agents certificates and verify_incoming " +
 			"(docs/guides/tls.md). A member that has failed counts until it is removed"),
 		OnlyIf: "such a machine is gone for good",
-		Final:  do(`run "%s"`, cmd{"consul", "force-leave", "NAME"}),
+		Final:  do(`run "%s"; for a server of another datacenter, add -wan, and write NAME.DATACENTER`, cmd{"consul", "force-leave", "NAME"}),
 	}
 	GossipSuspected = Problem{
 		Code: "gossip-suspected", Topic: "gossip", Severity: Advice,

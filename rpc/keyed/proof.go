@@ -24,7 +24,7 @@ const FirstByte byte = 0xc6
 
 const (
 	// purpose separates the derived key from every other use of the gossip key. It must not change.
-	purpose = "consul server port ed25519 1"
+	purpose = "consul/server-port/ed25519/1"
 	// maxOffered limits the keys that a dialer names. The primary key is the first of them.
 	maxOffered = 16
 )

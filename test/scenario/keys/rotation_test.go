@@ -84,12 +84,49 @@ func TestThreeRounds(t *testing.T) {
 		return encrypt(lab.FirstKey) + "encrypt_verify_incoming = false\nencrypt_verify_outgoing = false"
 	}
 	withSites(t, all, firstRound, func(s site) {
+		s.Now("after round 1", s.reports("1c1", "gossip-unverified", "encrypt_verify_outgoing"))
 		s.underLoad(func() {
 			s.reload(all, "encrypt_verify_outgoing = true")
-			s.Now("after round 2", s.grants(servers, "", everything))
+			s.Now("after round 2", s.grants(servers, "", everything), s.reports("1c1", "gossip-unverified", "encrypt_verify_incoming"))
 			s.reload(all, "encrypt_verify_incoming = true")
-			s.Now("after round 3", s.grants(servers, "", ""))
+			s.Now("after round 3", s.grants(servers, "", ""), s.reports("1c1", "gossip-unverified", ""))
 			s.pass(grace)
 		})
+	})
+}
+
+func TestThirdRoundLocksOutAgentWithoutKey(t *testing.T) {
+	firstRound := func(key string) string {
+		if key == "1c2" {
+			return ""
+		}
+		return encrypt(lab.FirstKey) + "encrypt_verify_incoming = false\nencrypt_verify_outgoing = false"
+	}
+	withSites(t, "1s1 1c1 1c2", firstRound, func(s site) {
+		s.reload("1s1 1c1", "encrypt_verify_outgoing = true")
+		s.reload("1s1 1c1", "encrypt_verify_incoming = true")
+		s.Eventually(time.Minute, "it has failed", s.grants("1s1", "", ""))
+		s.pass(grace)
+		s.Now("its connections have ended", s.isLockedOut("1c2"), s.works)
+	})
+}
+
+func TestKeyChangedOnlyInFiles(t *testing.T) {
+	withSites(t, "1s1 1c1", firstKey, func(s site) {
+		const unused, several = "gossip-key-unused", "gossip-keys-several"
+		s.Now("at first", s.reports("1s1", unused, ""), s.reports("1s1", several, ""))
+		for _, key := range s.Order {
+			n := s.Nodes[key]
+			s.Must(s.Stop(n))
+			n.Args = append(n.Args, "-hcl="+encrypt(lab.SecondKey))
+			s.Up(key)
+			s.Eventually(lab.Recovery, key+" has restarted", s.works)
+		}
+		s.Now("the files are ignored", s.reports("1s1", unused, "LAN and WAN"), s.reports("1c1", unused, "LAN"))
+		s.keyring("POST", lab.SecondKey)
+		s.keyring("PUT", lab.SecondKey)
+		s.Eventually(5*time.Second, "half way", s.reports("1s1", unused, ""), s.reports("1s1", several, "LAN and WAN"))
+		s.keyring("DELETE", lab.FirstKey)
+		s.Eventually(5*time.Second, "the key is replaced", s.reports("1s1", several, ""), s.reports("1c1", several, ""), s.reports("1c1", unused, ""))
 	})
 }

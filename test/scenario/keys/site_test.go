@@ -94,10 +94,15 @@ func (s site) grants(servers, key, want string) lab.Look {
 	})
 }
 
+func (s site) keyring(method, key string) {
+	s.T.Helper()
+	harness.Good(s.request("1s1", fmt.Sprintf(`%s /v1/operator/keyring {"Key":%q}`, method, key)))(s.T)
+}
+
 func (s site) rotate(pause time.Duration) {
 	s.T.Helper()
 	for _, step := range [][2]string{{"POST", lab.SecondKey}, {"PUT", lab.SecondKey}, {"DELETE", lab.FirstKey}} {
-		harness.Good(s.request("1s1", fmt.Sprintf(`%s /v1/operator/keyring {"Key":%q}`, step[0], step[1])))(s.T)
+		s.keyring(step[0], step[1])
 		s.pass(pause)
 	}
 }
@@ -116,7 +121,10 @@ func (s site) reload(keys, hcl string) {
 // passAsOld makes an agent announce itself like one of 0.8.0.
 func (s site) passAsOld(key string) {
 	s.T.Helper()
-	pools, edit := s.Nodes[key].Pools, func(tags map[string]string) { delete(tags, gossip.TagKey) }
+	pools, edit := s.Nodes[key].Pools, func(tags map[string]string) {
+		delete(tags, gossip.TagKey)
+		tags["build"] = "1.21.0+0.8.0:7b9dedf8"
+	}
 	if s.Must(pools.LAN().EditTags(edit)); pools.WAN() != nil {
 		s.Must(pools.WAN().EditTags(edit))
 	}
