@@ -154,7 +154,8 @@ var (
 		Meaning: "The key in encrypt has never been in use, because the saved keyring takes precedence.",
 		Follows: []Code{"gossip-key-differs"},
 		Remedy: do(`if encrypt is right, install and use that key, and remove the former one, as in "Replacing the gossip key" in `+
-			`docs/guides/cluster-by-hand.md; otherwise set encrypt to the key that "%s" shows`, cmd{"consul", "keyring", "-list-primary"}),
+			`docs/guides/cluster-by-hand.md; otherwise set encrypt to the key that "%s" shows, and restart the agent`,
+			cmd{"consul", "keyring", "-list-primary"}),
 	}
 	GossipKeysSeveral = Problem{
 		Code: "gossip-keys-several", Topic: "gossip", Severity: Advice,
