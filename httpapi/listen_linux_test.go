@@ -14,7 +14,7 @@ import (
 func TestPortOnIPv6IsReserved(t *testing.T) {
 	free, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
-		t.Skipf("the machine has no IPv6: %v", err)
+		harness.Unavailable(t, "the machine has no IPv6: %v", err)
 	}
 	harness.Must(t, free.Close())
 	for name, c := range map[string]struct {

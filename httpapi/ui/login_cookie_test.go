@@ -11,7 +11,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// loginPath stands for the path that a login has chosen.
+// loginPath is an example of the random path of a login.
 const loginPath = "/ui/~AAAAAAAAAAAAAAAAAAAAAAAAAA/"
 
 func cookieOf(token string) string { return loginCookie + "=token=" + token }

@@ -259,7 +259,7 @@ func (l *parsedSettings) warn(k kind, cfg Config, weak []string, now time.Time) 
 			"create it with that name", l.part.CertFile, name)
 	}
 	if l.cert != nil && !l.part.VerifyIncoming {
-		say("verify_incoming is off: anyone who can connect to the port can send requests")
+		say("verify_incoming is off: without a gossip key, anyone who can connect to the port can send requests")
 	}
 	if l.part.VerifyOutgoing && !l.part.VerifyServerHostname {
 		say("verify_server_hostname is off: any certificate of the authority is accepted as that of a server")

@@ -16,8 +16,8 @@ import (
 // the one that has removed the key. The spread keeps all agents from dialing at once.
 const minGrace, maxGrace = 3 * time.Second, 10 * time.Second
 
-// Conn is the lowest layer of a connection to the server port. It is encrypted once a key is proved. A nil Conn stands for a connection
-// without a Guard, and allows every use.
+// Conn is the lowest layer of a connection to the server port. It is encrypted once a key is proved. A connection without a Guard has a
+// nil Conn, which allows every use.
 //
 // Close sends no TLS alert, which could wait for a stalled peer. All protocols of the server port mark their own ends.
 type Conn struct {
