@@ -43,7 +43,9 @@ func (s agentAPI) members(w http.ResponseWriter, r *http.Request) (any, error) {
 	if len(seen) < len(all) {
 		edge.SetFiltered(w, who)
 	}
-	members, err := cpu.Compute(r.Context(), cpu.Rows(len(seen), q.Get("filter")), func() ([]Member, error) { return filter.Slice(f, seen) })
+	members, err := cpu.Scan(r.Context(), cpu.Rows(len(seen), q.Get("filter")), func(t *cpu.Turn) ([]Member, error) {
+		return filter.Slice(t, f, seen)
+	})
 	if err != nil {
 		return nil, edge.Remote(err)
 	}

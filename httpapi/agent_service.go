@@ -10,6 +10,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/agent"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/filter"
 	"consul.internal/internal/shape"
 	"consul.internal/internal/warning"
@@ -23,16 +24,18 @@ func filtered[T any](r *http.Request, items map[string]T) (map[string]T, error) 
 	if err != nil {
 		return nil, edge.Remote(err)
 	}
-	for id, v := range items {
-		ok, err := f.Match(v)
-		if err != nil {
-			return nil, edge.Remote(err)
+	return cpu.Scan(r.Context(), 0, func(t *cpu.Turn) (map[string]T, error) {
+		for id, v := range items {
+			ok, err := f.Scan(t, v)
+			if err != nil {
+				return nil, edge.Remote(err)
+			}
+			if !ok {
+				delete(items, id)
+			}
 		}
-		if !ok {
-			delete(items, id)
-		}
-	}
-	return items, nil
+		return items, nil
+	})
 }
 
 // remoteError unwraps a rejection by the servers, so that it gets the same HTTP status and

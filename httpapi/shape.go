@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/filter"
 	"consul.internal/internal/shape"
 )
 
@@ -13,7 +14,7 @@ func checkShape(rt edge.Route, r *http.Request) error {
 	if err := shape.Parameters(r.URL.RawQuery); err != nil {
 		return err
 	}
-	if err := shape.Filter(edge.Parameter(r, "filter")); err != nil {
+	if err := filter.CheckLimits(edge.Parameter(r, "filter")); err != nil {
 		return err
 	}
 	if rt.Opaque || streamsBody(r) {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/filter"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -146,7 +147,7 @@ func (s *Server) catalogNodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.N
 		if len(in.NodeMeta) > 0 {
 			nodes = backend.Keep(nodes, func(n *catalog.Node) bool { return backend.HasMeta(n.Meta, in.NodeMeta) })
 		}
-		nodes, err = filter.Slice(f, nodes)
+		nodes, err = filter.Slice(v.Turn, f, nodes)
 		out.Nodes = backend.SortByDistance(s.Backend, &in.ReadOptions, nodes, nodeName)
 		return index, err
 	})
@@ -169,8 +170,8 @@ func (s *Server) catalogServices(ctx context.Context, in *rpc.ServicesRequest) (
 			out.Services = authz.Services(v, out.Services)
 			return index, nil
 		}
-		index, instances := s.CatalogState().Inventory(ws).Instances()
-		if instances, err = selectInstances(authz.Readable(v, instances, v.Instance), &in.ReadOptions, nil, f); err != nil {
+		index, instances := s.CatalogState().Inventory(ws).Paced(v.Turn.Rows).Instances()
+		if instances, err = selectInstances(v.Turn, authz.Readable(v, instances, v.Instance), &in.ReadOptions, nil, f); err != nil {
 			return 0, err
 		}
 		out.Services = catalog.TagsByService(instances)
@@ -196,7 +197,7 @@ func (s *Server) catalogService(ctx context.Context, in *rpc.ServiceRequest) (*r
 			instances = c.instances(instances)
 			index = c.index
 		}
-		instances, err = selectInstances(v.Instances(instances), &in.ReadOptions, in.Tags, f)
+		instances, err = selectInstances(v.Turn, v.Instances(instances), &in.ReadOptions, in.Tags, f)
 		out.Instances = backend.SortByDistance(s.Backend, &in.ReadOptions, instances, backend.NodeOfInstance)
 		return index, err
 	})
@@ -204,7 +205,7 @@ func (s *Server) catalogService(ctx context.Context, in *rpc.ServiceRequest) (*r
 }
 
 // selectInstances returns the instances that match a request's node metadata, tags and filter.
-func selectInstances(instances []*catalog.Instance, opts *rpc.ReadOptions, tags []string,
+func selectInstances(t *cpu.Turn, instances []*catalog.Instance, opts *rpc.ReadOptions, tags []string,
 	f *filter.Filter[*catalog.ServiceNode]) ([]*catalog.Instance, error) {
 	var kept []*catalog.Instance
 	for _, i := range instances {
@@ -212,7 +213,7 @@ func selectInstances(instances []*catalog.Instance, opts *rpc.ReadOptions, tags 
 			continue
 		}
 		if f != nil {
-			ok, err := f.Match(i.Flat())
+			ok, err := f.Scan(t, i.Flat())
 			if err != nil {
 				return nil, err
 			}
@@ -253,7 +254,7 @@ func (s *Server) catalogNode(ctx context.Context, in *rpc.NodeRequest) (*rpc.Nod
 			index = c.index
 		}
 		services = authz.Readable(v, services, func(svc *catalog.Service) bool { return v.MayRead(acl.Service, svc.Name) })
-		out.Services, err = filter.Slice(f, services)
+		out.Services, err = filter.Slice(v.Turn, f, services)
 		return index, err
 	})
 	return out, err

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/filter"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -32,27 +33,30 @@ func (s *Server) healthService(ctx context.Context, in *rpc.ServiceRequest) (*rp
 			instances = c.instances(instances)
 			index = c.index
 		}
-		instances, err = choose(in, f, v.Instances(instances))
+		instances, err = choose(v.Turn, in, f, v.Instances(instances))
 		out.Instances = backend.SortByDistance(s.Backend, &in.ReadOptions, instances, backend.NodeOfInstance)
 		return index, err
 	})
 	return out, err
 }
 
-// Choose returns the instances that match a health request, in a new slice.
-func Choose(in *rpc.ServiceRequest, instances []*catalog.Instance) ([]*catalog.Instance, error) {
-	f, err := filter.New[*catalog.Instance](in.Filter)
+// Choose returns the instances that match a health request, in a new slice. It may wait for a turn.
+func Choose(ctx context.Context, in *rpc.ServiceRequest, instances []*catalog.Instance) ([]*catalog.Instance, error) {
+	f, err := filter.Compile[*catalog.Instance](ctx, in.Filter)
 	if err != nil {
 		return nil, err
 	}
-	return choose(in, f, instances)
+	return cpu.Scan(ctx, cpu.Rows(len(instances), in.Filter), func(t *cpu.Turn) ([]*catalog.Instance, error) {
+		return choose(t, in, f, instances)
+	})
 }
 
-func choose(in *rpc.ServiceRequest, f *filter.Filter[*catalog.Instance], instances []*catalog.Instance) ([]*catalog.Instance, error) {
+func choose(t *cpu.Turn, in *rpc.ServiceRequest, f *filter.Filter[*catalog.Instance],
+	instances []*catalog.Instance) ([]*catalog.Instance, error) {
 	instances = backend.Keep(instances, func(i *catalog.Instance) bool {
 		return backend.HasMeta(i.Node.Meta, in.NodeMeta) && hasTags(i, in.Tags) && (!in.Passing || i.Status() == catalog.Passing)
 	})
-	return filter.Slice(f, instances)
+	return filter.Slice(t, f, instances)
 }
 
 func (s *Server) healthNode(ctx context.Context, in *rpc.NodeRequest) (*rpc.ChecksReply, error) {
@@ -101,7 +105,7 @@ func (s *Server) listChecks(ctx context.Context, opts *rpc.ReadOptions, rows fun
 				return ok && backend.HasMeta(n.Meta, opts.NodeMeta)
 			})
 		}
-		checks, err = filter.Slice(f, checks)
+		checks, err = filter.Slice(v.Turn, f, checks)
 		out.Checks = backend.SortByDistance(s.Backend, opts, checks, nodeOfCheck)
 		return index, err
 	})

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -24,12 +25,14 @@ type countedOverview struct {
 	restored uint64 // indexes from before a restore are not comparable
 }
 
-func (o *overviewCache) get(s *state.State, seen state.OverviewFilter) *catalog.Overview {
+func (o *overviewCache) get(s *state.State, seen state.OverviewFilter, t *cpu.Turn) *catalog.Overview {
 	index, restored := s.OverviewIndex(nil), s.Restored() // read these first, so that a concurrent change forces a recount
 	last := o.last.Load()
 	if last == nil || last.index != index || last.restored != restored {
 		last = &countedOverview{s.Overview(seen), index, restored}
-		o.last.Store(last)
+		if t.Rows(0) == nil { // otherwise the count is incomplete
+			o.last.Store(last)
+		}
 	}
 	return last.Overview
 }
@@ -43,9 +46,13 @@ func (s *Server) catalogOverview(ctx context.Context, in *rpc.OverviewRequest) (
 		}
 		now := s.CatalogState()
 		index := now.OverviewIndex(ws)
-		seen := state.OverviewFilter{Node: v.Node, Check: v.Check, Service: func(name string) bool { return v.MayRead(acl.Service, name) }}
+		seen := state.OverviewFilter{
+			Node:    v.Node,
+			Check:   func(c *catalog.Check) bool { return v.Turn.Rows(1) == nil && v.Check(c) },
+			Service: func(name string) bool { return v.Turn.Rows(1) == nil && v.MayRead(acl.Service, name) },
+		}
 		if v.Under(acl.Node, "", acl.Read) && v.Under(acl.Service, "", acl.Read) {
-			out.Overview = *s.overviews.get(now, seen)
+			out.Overview = *s.overviews.get(now, seen, v.Turn)
 		} else {
 			out.Overview = *now.Overview(seen)
 		}

@@ -150,6 +150,9 @@ func (s *Server) countBelow(names []string, v *authz.Filter) map[string]int {
 		}
 		_, below := s.Store.State().Keys().List(nil, folder)
 		counts[folder], seen = 0, seen+len(below)
+		if v.Turn.Rows(len(below)) != nil {
+			break
+		}
 		for _, e := range below {
 			if !strings.HasSuffix(e.Key, "/") && v.MayRead(acl.Key, e.Key) {
 				counts[folder]++
@@ -194,6 +197,9 @@ func (s *Server) keyFind(ctx context.Context, in *rpc.KeyFindRequest) (*rpc.KeyF
 		}
 		out.Keys, out.Matches = nil, 0
 		for _, e := range entries {
+			if err := v.Turn.Rows(1); err != nil {
+				return 0, err
+			}
 			if (in.Locked && e.Session == "") ||
 				!strings.Contains(strings.ToLower(strings.TrimPrefix(e.Key, in.Prefix)), search) || !v.MayRead(acl.Key, e.Key) {
 				continue

@@ -26,7 +26,7 @@ type View struct {
 	Token  func() string
 	Tokens Tokens
 	// Choose applies the request's tags and filters, as a server does.
-	Choose func(*rpc.ServiceRequest, []*catalog.Instance) ([]*catalog.Instance, error)
+	Choose func(context.Context, *rpc.ServiceRequest, []*catalog.Instance) ([]*catalog.Instance, error)
 }
 
 // Names is the part of view.Mirror that a View uses.
@@ -97,11 +97,10 @@ func (r *View) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.Inst
 		return fault.With(fault.Unavailable, context.Cause(ctx))
 	}
 	if svc != nil {
-		choose := func() ([]*catalog.Instance, error) { return r.Choose(in, svc.Instances) }
-		if out.Instances, err = cpu.Compute(ctx, cpu.Rows(len(svc.Instances), in.Filter), choose); err != nil {
+		if out.Instances, err = r.Choose(ctx, in, svc.Instances); err != nil {
 			return err
 		}
-	} else if _, err := r.Choose(in, nil); err != nil {
+	} else if _, err := r.Choose(ctx, in, nil); err != nil {
 		return err // report an invalid filter even if there is nothing to filter
 	}
 	out.Index, out.FromMemory = max(st.Index, 1), unknown == nil || st.Stale

@@ -8,7 +8,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/audit"
 	"consul.internal/internal/fields"
-	"consul.internal/internal/shape"
+	"consul.internal/internal/filter"
 	"consul.internal/rpc"
 )
 
@@ -118,7 +118,7 @@ func (a logins) bindings(w http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 func (a logins) setBinding(r *http.Request, b *acl.BindingRule) (any, error) {
-	if err := shape.Filter(b.Selector); err != nil {
+	if err := filter.CheckLimits(b.Selector); err != nil {
 		return nil, err
 	}
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.ACLBindingSet, &rpc.ACLBindingSetRequest{ACLWrite: write(r), Set: *b})

@@ -20,16 +20,18 @@ import (
 
 // computation builds the result for one name.
 type computation struct {
-	h *Handler
-	q *question
+	h       *Handler
+	q       *question
+	request context.Context
 
 	mu sync.Mutex // guards the result while lookups run, which they do concurrently
 	*result
 }
 
-// compute calculates the traffic shares for q. It calls the reading callback before each service lookup.
-func (h *Handler) compute(ctx context.Context, q *question, reading func(view.Subject)) *result {
-	c := &computation{h: h, q: q, result: new(result)}
+// compute calculates the traffic shares for q. It calls the reading callback before each service lookup. A slow filter ends
+// with request, and the result then has an error.
+func (h *Handler) compute(ctx, request context.Context, q *question, reading func(view.Subject)) *result {
+	c := &computation{h: h, q: q, request: request, result: new(result)}
 	n := c.name(ctx, reading)
 	choice := c.choose(ctx, n)
 	if q.Connect && q.Form != Shares {
@@ -92,7 +94,8 @@ func (c *computation) name(ctx context.Context, reading func(view.Subject)) *res
 	}
 	if q.narrows() || len(q.Switches) > 0 {
 		n.Narrow = func(datacenter string, all []*catalog.Instance) []*catalog.Instance {
-			some, err := q.matching(c.switchedOn(ctx, datacenter, all))
+			all = c.switchedOn(ctx, datacenter, all)
+			some, err := cpu.Scan(c.request, 0, func(t *cpu.Turn) ([]*catalog.Instance, error) { return q.matching(t, all) })
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.err = cmp.Or(c.err, err)

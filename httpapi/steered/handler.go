@@ -126,7 +126,7 @@ func (h *Handler) questionOf(r *http.Request, b *edge.Base, form Form, in *rpc.S
 			q.Tags = append(q.Tags, tag)
 		}
 	}
-	return q, q.compile(context.WithoutCancel(r.Context())) // other requests may share the question
+	return q, q.compile(r.Context())
 }
 
 // principalOf returns the rights of a request. After renewalWait it accepts expired ones where the down policy does, because silent

@@ -201,10 +201,10 @@ func (h *Handler) computeListed(ctx context.Context, q question, name string) *r
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout) // other readers get this result too
 	defer cancel()
 	q.Service = name
-	res := h.compute(ctx, &q, func(view.Subject) {})
+	res := h.compute(ctx, context.WithoutCancel(ctx), &q, func(view.Subject) {})
 	res.body = nil // no request reads it
 	for _, v := range variantsOf(q, res) {
-		other := h.compute(ctx, v, func(view.Subject) {})
+		other := h.compute(ctx, context.WithoutCancel(ctx), v, func(view.Subject) {})
 		other.body, other.entries = nil, nil
 		res.variants = append(res.variants, variant{v, other})
 		res.content = sha256.Sum256(fmt.Append(nil, res.content, other.content, other.err != nil))

@@ -6,17 +6,18 @@ import (
 	"slices"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/filter"
 	"consul.internal/model/catalog"
 )
 
 // encodeServices gives res the body of /v1/catalog/services. A name has the tags of its local instances and of its answer.
-func encodeServices(res *result, q *question, answers []*result) {
+func encodeServices(t *cpu.Turn, res *result, q *question, answers []*result) {
 	services := make(map[string][]string, len(answers))
 	for _, a := range answers {
 		local, others := a.listed()
 		name := spelling(local, others)
-		matching, err := q.matching(slices.Concat(local, others))
+		matching, err := q.matching(t, slices.Concat(local, others))
 		res.err = cmp.Or(res.err, err)
 		for _, i := range matching {
 			key := name
@@ -66,7 +67,7 @@ func spelling(local, others []*catalog.Instance) string {
 const SteeringCheck = "_steering"
 
 // encodeChecks gives res the body of /v1/health/state/any.
-func encodeChecks(res *result, q *question, answers []*result, steering digest) {
+func encodeChecks(t *cpu.Turn, res *result, q *question, answers []*result, steering digest) {
 	type key struct{ datacenter, node, id, service string }
 	seen := map[key]bool{} // the checks of a node belong to each of its instances
 	var checks []*catalog.Check
@@ -82,6 +83,6 @@ func encodeChecks(res *result, q *question, answers []*result, steering digest) 
 	checks = append(checks, &catalog.Check{
 		CheckID: SteeringCheck, Name: "Steering", Status: catalog.Passing, Output: hex.EncodeToString(steering[:]), ServiceTags: []string{},
 	})
-	checks, res.err = filter.Slice(q.checkFilter, checks)
+	checks, res.err = filter.Slice(t, q.checkFilter, checks)
 	encode(res, edge.List(checks))
 }

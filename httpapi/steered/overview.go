@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 )
 
 // maxResponses limits the responses, with their different filters, that an overview keeps for further readers.
@@ -82,19 +83,35 @@ func (h *Handler) respond(ctx context.Context, o *overview, q *question, old *re
 	key := digest(sha256.Sum256(fmt.Appendf(nil, "%d %q %q", q.Form, q.Filter, q.NodeMeta)))
 	res := o.responses[key]
 	if res == nil {
-		if !h.scanning.take(ctx) {
-			return nil
-		}
-		defer h.scanning.release()
 		res = &result{stale: o.stale, filtered: o.filtered, confirmed: o.confirmed, overview: o.begun}
-		if q.Form == Services {
-			encodeServices(res, q, o.answers)
-		} else {
-			encodeChecks(res, q, o.answers, o.steering)
+		if h.encodeList(ctx, res, o, q) != nil {
+			return nil
 		}
 		if len(o.responses) < maxResponses {
 			o.responses[key] = res
 		}
 	}
 	return new(*res) // shares the body, but gets the index of its own watch
+}
+
+// encodeList gives res its body. It fails only if ctx ends.
+func (h *Handler) encodeList(ctx context.Context, res *result, o *overview, q *question) error {
+	work := func(t *cpu.Turn) (*result, error) {
+		if q.Form == Services {
+			encodeServices(t, res, q, o.answers)
+		} else {
+			encodeChecks(t, res, q, o.answers, o.steering)
+		}
+		return res, nil
+	}
+	if q.Filter != "" { // it may be slow, so it must not hold the lock of all lists
+		_, err := cpu.Scan(ctx, cpu.Rows(len(o.answers), q.Filter), work)
+		return err
+	}
+	if !h.scanning.take(ctx) {
+		return ctx.Err()
+	}
+	defer h.scanning.release()
+	_, err := work(nil)
+	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/filter"
 	"consul.internal/model/catalog"
 	"consul.internal/steer"
@@ -77,15 +78,15 @@ func (q *question) compile(ctx context.Context) (err error) {
 func (q *question) narrows() bool { return len(q.Tags) > 0 || len(q.NodeMeta) > 0 || q.Filter != "" }
 
 // matching returns the instances that the question selects, whatever their health.
-func (q *question) matching(all []*catalog.Instance) ([]*catalog.Instance, error) {
+func (q *question) matching(t *cpu.Turn, all []*catalog.Instance) ([]*catalog.Instance, error) {
 	var kept []*catalog.Instance
 	for _, i := range all {
 		if !q.selectsNode(i.Node) || !hasTags(i, q.Tags) {
 			continue
 		}
-		match, err := q.filter.Match(i)
+		match, err := q.filter.Scan(t, i)
 		if q.flatFilter != nil {
-			match, err = q.flatFilter.Match(i.Flat())
+			match, err = q.flatFilter.Scan(t, i.Flat())
 		}
 		if err != nil {
 			return nil, err

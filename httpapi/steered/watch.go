@@ -141,6 +141,7 @@ func (h *Handler) refresh(ctx context.Context, w *watch, woken moment) error {
 		}
 		return nil
 	}
+	request, covered := ctx, w.covers
 	w.covers, ctx = begun, context.WithoutCancel(ctx) // other requests get this result too
 	if old != nil {
 		checking, cancel := context.WithTimeout(ctx, lookupTimeout)
@@ -151,7 +152,12 @@ func (h *Handler) refresh(ctx context.Context, w *watch, woken moment) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	h.publish(w, h.compute(ctx, w.q, func(s view.Subject) { h.reading(w, s) }))
+	res := h.compute(ctx, request, w.q, func(s view.Subject) { h.reading(w, s) })
+	if res.err != nil && request.Err() != nil { // the error may be this request's own
+		w.covers = covered
+		return request.Err()
+	}
+	h.publish(w, res)
 	return nil
 }
 

@@ -4,6 +4,7 @@
 // waits for up to 10 ms behind each goroutine in it. Three measures keep that queue short, and they work only together:
 //
 //   - A Limiter lets only as many long computations run as there are cores. The others wait for a turn; see Run.
+//     A Scan gives up its turn every few milliseconds, and ends with its request.
 //   - Procs gives the scheduler more Ps than cores. A goroutine that wakes then finds a free P, and the kernel prefers its thread,
 //     because that thread has slept.
 //   - A Turnstile lets a crowd of short tasks into the run queue a few at a time; see Pace.

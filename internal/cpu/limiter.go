@@ -45,12 +45,12 @@ func ParseClass(name string) (_ Class, ok bool) {
 // Limiter hands out turns for long computations. It refuses no work, and is safe for concurrent use.
 //
 // Each Class has a queue. Work starts if a turn is free, or if nothing else of its class runs. One class therefore cannot block another.
-// A turn is never interrupted, so work also starts if it is far smaller than all that runs in its class.
+// Only a Scan gives up its turn before it ends, so work also starts if it is far smaller than all that runs in its class.
 //
 // Within a queue, work starts in the order in which it would end if all of it shared the cores evenly (fair queueing). Each queue
 // has a virtual clock, which counts the bytes that every waiting computation would have handled by now. A computation's place is
 // the clock at its arrival plus its size. For example, 100 kB overtake a waiting 3 MB, but only until the clock has gained 2.9 MB.
-// Small work is therefore quick, and cannot starve large work.
+// Small work is therefore quick, and cannot starve large work. A paused Scan waits like new work of one quantum.
 type Limiter struct {
 	turns func() int
 
@@ -70,6 +70,7 @@ type queue struct {
 
 type waiter struct {
 	size, place int64
+	paused      bool // it is a Scan that has begun
 	since       time.Time
 	granted     chan struct{} // closed when the turn begins
 }
@@ -85,7 +86,11 @@ func New(turns func() int) *Limiter {
 
 // acquire waits for a turn. It returns the cause of ctx if that ends first.
 func (l *Limiter) acquire(ctx context.Context, r *request, c Class, size int64) error {
-	w := l.enqueue(r, c, size)
+	return l.await(ctx, c, l.enqueue(r, c, size))
+}
+
+// await waits until the turn of w begins, or ctx ends. w is nil if the turn has begun.
+func (l *Limiter) await(ctx context.Context, c Class, w *waiter) error {
 	if w == nil {
 		return nil
 	}
@@ -124,19 +129,60 @@ func (l *Limiter) enqueue(r *request, c Class, size int64) *waiter {
 	}
 	r.place.Store(place)
 	if (len(q.waiting) == 0 && l.hasRoom(c)) || q.overtakes(size) {
-		l.start(q, size, 0)
+		l.start(q, &waiter{size: size}, 0)
 		return nil
 	}
 	w := &waiter{size: size, place: place, since: time.Now(), granted: make(chan struct{})}
-	at, _ := slices.BinarySearchFunc(q.waiting, place+1, func(w *waiter, after int64) int { return cmp.Compare(w.place, after) })
-	q.waiting = slices.Insert(q.waiting, at, w)
+	q.insert(w)
 	return w
+}
+
+func (q *queue) insert(w *waiter) {
+	at, _ := slices.BinarySearchFunc(q.waiting, w.place+1, func(w *waiter, after int64) int { return cmp.Compare(w.place, after) })
+	q.waiting = slices.Insert(q.waiting, at, w)
+}
+
+// requeue ends the turn of a scan, and adds it to the queue again. It returns nil if the scan goes on at once.
+func (l *Limiter) requeue(c Class, size int64) *waiter {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q := &l.queues[c]
+	if !slices.ContainsFunc(l.queues[:], func(q queue) bool { return len(q.waiting) > 0 }) || !q.mayPause(size) {
+		return nil
+	}
+	w := &waiter{size: size, place: q.clock + quantum, paused: true, since: time.Now(), granted: make(chan struct{})}
+	q.insert(w)
+	l.handOver(c, size)
+	if !slices.Contains(q.waiting, w) {
+		return nil
+	}
+	return w
+}
+
+// A paused scan keeps its rows in memory, so a crowd of scans must not all begin. A queue holds at least fewPaused of them, and more
+// while their sizes add up to at most maxPaused.
+const fewPaused, maxPaused = 8, 256 << 20
+
+// mayPause reports whether q has room for another paused scan.
+func (q *queue) mayPause(size int64) bool {
+	paused := 0
+	for _, w := range q.waiting {
+		if w.paused {
+			paused, size = paused+1, size+w.size
+		}
+	}
+	return paused < fewPaused || size <= maxPaused
 }
 
 // release ends a turn, and starts the waiters for which there is room.
 func (l *Limiter) release(ended Class, size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.handOver(ended, size)
+}
+
+// handOver is release for a caller that holds l.mu.
+func (l *Limiter) handOver(ended Class, size int64) {
 	running := &l.queues[ended].running
 	at := slices.Index(*running, size)
 	*running = slices.Delete(*running, at, at+1)
@@ -151,7 +197,7 @@ func (l *Limiter) release(ended Class, size int64) {
 			}
 			w := q.waiting[next]
 			q.waiting = slices.Delete(q.waiting, next, next+1)
-			l.start(q, w.size, time.Since(w.since))
+			l.start(q, w, time.Since(w.since))
 			close(w.granted)
 		}
 	}
@@ -175,8 +221,12 @@ func (q *queue) overtakes(size int64) bool {
 }
 
 // start begins a turn. The caller holds l.mu.
-func (l *Limiter) start(q *queue, size int64, waited time.Duration) {
-	q.running = append(q.running, size)
+func (l *Limiter) start(q *queue, w *waiter, waited time.Duration) {
+	q.running = append(q.running, w.size)
+	size := w.size
+	if w.paused {
+		size = quantum
+	}
 	q.clock += 1 + size/int64(len(q.waiting)+1)
 	l.noteWait(q, waited)
 }

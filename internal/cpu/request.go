@@ -3,9 +3,6 @@ package cpu
 import (
 	"context"
 	"sync/atomic"
-
-	"consul.internal/internal/deadline"
-	"consul.internal/internal/fault"
 )
 
 const (
@@ -89,20 +86,15 @@ func AsRead(ctx context.Context) {
 //
 // work must only compute. It must not call Run, or wait for a disk, the network, raft, or a lock whose holder may wait for any of these.
 func Run(ctx context.Context, size int, work func()) error {
-	if size >= Long {
-		if r := requestOf(ctx); r != nil {
-			c := Class(r.class.Load())
-			if err := r.limiter.acquire(ctx, r, c, int64(size)); err != nil {
-				return fault.With(fault.Unavailable, err)
-			}
-			defer r.limiter.release(c, int64(size))
-			if size >= huge {
-				deadline.Extend(ctx)
-			}
-		}
+	if size < Long {
+		work()
+		return nil
 	}
-	work()
-	return nil
+	_, err := Scan(ctx, size, func(*Turn) (struct{}, error) {
+		work()
+		return struct{}{}, nil
+	})
+	return err
 }
 
 // Compute is like Run for work that has a result.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,7 +14,7 @@ import (
 type test struct {
 	*comparison
 	ifMissing bool
-	pattern   func() (*regexp.Regexp, error) // for opMatches
+	pattern   func() (*pattern, error) // for opMatches
 	// typed is the operator for the selector's type, and mismatch says why there is none. Both are nil for free-form content, whose
 	// operator depends on the value.
 	typed    check
@@ -23,12 +22,12 @@ type test struct {
 }
 
 // check applies an operator, without its negation, to a value without pointers.
-type check func(reflect.Value) (bool, error)
+type check func(*evaluation, reflect.Value) (bool, error)
 
 func newTest(c *comparison, selected reflect.Type) *test {
 	t := &test{comparison: c}
 	if c.op == opMatches {
-		t.pattern = sync.OnceValues(func() (*regexp.Regexp, error) { return regexp.Compile(c.value) })
+		t.pattern = sync.OnceValues(func() (*pattern, error) { return newPattern(c.value) })
 	}
 	if selected.Kind() != reflect.Interface {
 		t.typed, t.mismatch = t.operatorFor(selected)
@@ -54,7 +53,7 @@ func (t *test) named(err error) error {
 
 // anyOf reports whether the comparison holds for a value that legs lead to from v.
 func (t *test) anyOf(e *evaluation, v reflect.Value, legs [][]step) (bool, error) {
-	if err := e.visit(); err != nil {
+	if err := e.visit(1); err != nil {
 		return false, err
 	}
 	v, found, err := follow(v, legs[0])
@@ -64,7 +63,7 @@ func (t *test) anyOf(e *evaluation, v reflect.Value, legs [][]step) (bool, error
 	case !found:
 		return t.ifMissing && len(legs) == 1, nil // a missing list has no items
 	case len(legs) == 1:
-		ok, err := t.apply(concrete(v))
+		ok, err := t.apply(e, concrete(v))
 		return ok != t.negated, t.named(err)
 	}
 	if v = concrete(v); v.IsValid() {
@@ -77,7 +76,10 @@ func (t *test) anyOf(e *evaluation, v reflect.Value, legs [][]step) (bool, error
 	return false, nil
 }
 
-func (t *test) apply(v reflect.Value) (bool, error) {
+func (t *test) apply(e *evaluation, v reflect.Value) (bool, error) {
+	if err := e.visit(t.visits(v)); err != nil {
+		return false, err
+	}
 	switch {
 	case !v.IsValid() && t.op == opNil:
 		return true, nil
@@ -86,7 +88,7 @@ func (t *test) apply(v reflect.Value) (bool, error) {
 	case !v.IsValid():
 		return false, errors.New(`the value is null: test it with "is nil"`)
 	case t.typed != nil:
-		return t.typed(v)
+		return t.typed(e, v)
 	}
 	if n, ok := reflect.TypeAssert[json.Number](v); ok {
 		v = numberValue(n)
@@ -95,7 +97,7 @@ func (t *test) apply(v reflect.Value) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return op(v)
+	return op(e, v)
 }
 
 func numberValue(n json.Number) reflect.Value {
@@ -114,17 +116,17 @@ func (t *test) operatorFor(typ reflect.Type) (check, error) {
 	case t.op == opEqual && !isCollection:
 		return equalTo(t.value, kind)
 	case t.op == opIn && kind == reflect.String:
-		return func(v reflect.Value) (bool, error) { return strings.Contains(v.String(), t.value), nil }, nil
+		return func(_ *evaluation, v reflect.Value) (bool, error) { return strings.Contains(v.String(), t.value), nil }, nil
 	case t.op == opIn && kind == reflect.Map:
-		return func(v reflect.Value) (bool, error) { return entry(v, t.value).IsValid(), nil }, nil
+		return func(_ *evaluation, v reflect.Value) (bool, error) { return entry(v, t.value).IsValid(), nil }, nil
 	case t.op == opIn && kind == reflect.Slice:
 		return hasItem(t.value, indirect(typ.Elem()).Kind())
 	case t.op == opMatches && (kind == reflect.String || typ == reflect.TypeFor[[]byte]()):
 		return t.matches, nil
 	case t.op == opEmpty && (isCollection || kind == reflect.String):
-		return func(v reflect.Value) (bool, error) { return v.Len() == 0, nil }, nil
+		return func(_ *evaluation, v reflect.Value) (bool, error) { return v.Len() == 0, nil }, nil
 	case t.op == opNil && (isCollection || kind == reflect.Struct):
-		return func(v reflect.Value) (bool, error) { return isCollection && v.IsNil(), nil }, nil
+		return func(_ *evaluation, v reflect.Value) (bool, error) { return isCollection && v.IsNil(), nil }, nil
 	}
 	return nil, fmt.Errorf("the operator does not apply to %s: %s", describe(kind), t.advice(kind))
 }
@@ -145,15 +147,15 @@ func (t *test) advice(kind reflect.Kind) string {
 	return "use == or !="
 }
 
-func (t *test) matches(v reflect.Value) (bool, error) {
-	re, err := t.pattern()
+func (t *test) matches(e *evaluation, v reflect.Value) (bool, error) {
+	p, err := t.pattern()
 	if err != nil {
 		return false, err
 	}
 	if v.Kind() == reflect.String {
-		return re.MatchString(v.String()), nil
+		return p.matches(e, v.String())
 	}
-	return re.Match(v.Bytes()), nil
+	return p.matches(e, string(v.Bytes()))
 }
 
 // errOtherType marks a value that is not written as a number or a bool must be.
@@ -192,12 +194,12 @@ func equalTo(text string, kind reflect.Kind) (check, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the field is %s, and %.64q is not: %w", describe(kind), text, errOtherType)
 	}
-	return func(v reflect.Value) (bool, error) { return equal(v), nil }, nil
+	return func(_ *evaluation, v reflect.Value) (bool, error) { return equal(v), nil }, nil
 }
 
 // hasItem returns a check that looks for text in a list with items of a kind. In free-form content, it skips items of other types.
 func hasItem(text string, kind reflect.Kind) (check, error) {
-	equal := func(item reflect.Value) (bool, error) {
+	equal := func(e *evaluation, item reflect.Value) (bool, error) {
 		equal, err := equalTo(text, item.Kind())
 		if errors.Is(err, errOtherType) {
 			return false, nil
@@ -205,7 +207,7 @@ func hasItem(text string, kind reflect.Kind) (check, error) {
 		if err != nil {
 			return false, err
 		}
-		return equal(item)
+		return equal(e, item)
 	}
 	if kind != reflect.Interface {
 		var err error
@@ -213,10 +215,10 @@ func hasItem(text string, kind reflect.Kind) (check, error) {
 			return nil, err
 		}
 	}
-	return func(list reflect.Value) (bool, error) {
+	return func(e *evaluation, list reflect.Value) (bool, error) {
 		for i := range list.Len() {
 			if item := concrete(list.Index(i)); item.IsValid() {
-				if ok, err := equal(item); ok || err != nil {
+				if ok, err := equal(e, item); ok || err != nil {
 					return ok, err
 				}
 			}

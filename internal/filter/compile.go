@@ -6,32 +6,14 @@ import (
 	"strings"
 )
 
-// maxVisits limits the work for one value. Nested quantifiers multiply the lengths of their lists, so 16 of them would never end.
-const maxVisits = 1 << 22
-
 // predicate is a compiled expression.
 type predicate func(*evaluation) (bool, error)
-
-// evaluation is the state of one call of Match.
-type evaluation struct {
-	slots  []reflect.Value // the values of the scope's entries
-	visits int
-}
-
-// visit counts one comparison or one item of a quantifier.
-func (e *evaluation) visit() error {
-	if e.visits++; e.visits > maxVisits {
-		return fmt.Errorf("the filter needs more than %d comparisons for one entry: nest fewer of any and all", maxVisits)
-	}
-	return nil
-}
 
 // compiler turns a syntax tree into a predicate.
 type compiler struct {
 	redirect       Redirect // optional
 	missingMatches bool
 
-	quantifiers int // around the current expression
 	traits
 }
 
@@ -39,7 +21,6 @@ type compiler struct {
 type traits struct {
 	slots      int            // the size of the largest scope
 	checks     []func() error // see Filter.Check
-	nested     bool           // a quantifier contains another
 	readsEmpty bool           // a selector ends at one of EmptyFields
 }
 
@@ -103,10 +84,8 @@ func (q *quantifier) compile(c *compiler, s scope) (predicate, error) {
 		item = q.single
 	}
 	inner := s.with(key, keyType).with(item, sel.result.Elem())
-	c.slots, c.nested = max(c.slots, len(inner)), c.nested || c.quantifiers > 0
-	c.quantifiers++
+	c.slots = max(c.slots, len(inner))
 	body, err := q.body.compile(c, inner)
-	c.quantifiers--
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +105,7 @@ func quantify(all bool, sel selection, slot int, body predicate) predicate {
 			return all, err
 		}
 		for key, item := range v.Seq2() {
-			if err := e.visit(); err != nil {
+			if err := e.visit(1); err != nil {
 				return false, err
 			}
 			e.slots[slot], e.slots[slot+1] = key, item

@@ -2,7 +2,6 @@ package filter
 
 import (
 	"context"
-	"errors"
 	"reflect"
 
 	"consul.internal/internal/cpu"
@@ -17,8 +16,6 @@ type Filter[T any] struct {
 	layout Layout[T]
 	root   predicate
 	traits
-	// request is set for a costly expression from Compile. Its matches can take seconds, so they end when the request is canceled.
-	request context.Context
 }
 
 // Layout describes values whose JSON object joins the fields of several structs.
@@ -37,10 +34,9 @@ func whole[T any]() Layout[T] {
 }
 
 // New compiles an expression for values of type T; "" returns a nil filter.
-func New[T any](expr string) (*Filter[T], error) { return newFilter(expr, whole[T](), nil) }
+func New[T any](expr string) (*Filter[T], error) { return newFilter(expr, whole[T](), nil, nil) }
 
-// Compile is like New for the expression of a request. A long expression waits for a turn. The filter is valid only until ctx is
-// canceled.
+// Compile is like New for the expression of a request. It applies the limits of CheckLimits, and a long expression waits for a turn.
 func Compile[T any](ctx context.Context, expr string) (*Filter[T], error) {
 	if expr == "" {
 		return nil, nil
@@ -51,14 +47,10 @@ func Compile[T any](ctx context.Context, expr string) (*Filter[T], error) {
 // CompileFor is like Compile for values of the given layout.
 func CompileFor[T any](ctx context.Context, expr string, l Layout[T]) (*Filter[T], error) {
 	size := min(len(expr), maxLength) * cpu.Record
-	f, err := cpu.Compute(ctx, size, func() (*Filter[T], error) { return newFilter(expr, l, nil) })
-	if f != nil && (size >= cpu.Long || f.nested) {
-		f.request = ctx
-	}
-	return f, err
+	return cpu.Compute(ctx, size, func() (*Filter[T], error) { return newFilter(expr, l, nil, new(limits)) })
 }
 
-func newFilter[T any](expr string, l Layout[T], redirect Redirect) (*Filter[T], error) {
+func newFilter[T any](expr string, l Layout[T], redirect Redirect, most *limits) (*Filter[T], error) {
 	if expr == "" {
 		return nil, nil
 	}
@@ -66,7 +58,7 @@ func newFilter[T any](expr string, l Layout[T], redirect Redirect) (*Filter[T], 
 		return nil, fault.Newf(fault.Invalid,
 			"Failed to create boolean expression evaluator: expression is longer than %d bytes; shorten the filter", maxLength)
 	}
-	tree, err := parse(expr)
+	tree, err := parse(expr, most)
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "Failed to create boolean expression evaluator: %w", err)
 	}
@@ -96,33 +88,40 @@ func (f *Filter[T]) Check() error {
 	return nil
 }
 
-// Match reports whether v satisfies the filter expression.
-func (f *Filter[T]) Match(v T) (bool, error) {
+// Match reports whether v satisfies the filter expression. Use Scan for the filter of a request.
+func (f *Filter[T]) Match(v T) (bool, error) { return f.Scan(nil, v) }
+
+// Scan is like Match for one value of a scan. It can take seconds, so it pauses and ends as t says.
+func (f *Filter[T]) Scan(t *cpu.Turn, v T) (bool, error) {
 	if f == nil {
 		return true, nil
 	}
-	if f.request != nil && errors.Is(f.request.Err(), context.Canceled) {
-		return false, fault.With(fault.Unavailable, context.Cause(f.request))
+	if err := t.Spend(cpu.Record); err != nil {
+		return false, err
 	}
-	e := &evaluation{slots: make([]reflect.Value, f.slots)}
-	for i := range f.layout.Types {
-		e.slots[i] = reflect.ValueOf(f.layout.Part(v, i))
-	}
-	ok, err := f.root(e)
+	ok, err := f.root(f.begin(t, v))
 	if err != nil {
 		return false, fault.Newf(fault.Invalid, "Failed to filter results: %w", err)
 	}
 	return ok, nil
 }
 
+func (f *Filter[T]) begin(t *cpu.Turn, v T) *evaluation {
+	e := &evaluation{slots: make([]reflect.Value, f.slots), turn: t}
+	for i := range f.layout.Types {
+		e.slots[i] = reflect.ValueOf(f.layout.Part(v, i))
+	}
+	return e
+}
+
 // Slice returns the items that match f. If f is nil, it returns items without copying.
-func Slice[T any](f *Filter[T], items []T) ([]T, error) {
+func Slice[T any](t *cpu.Turn, f *Filter[T], items []T) ([]T, error) {
 	if f == nil {
 		return items, nil
 	}
 	kept := make([]T, 0, len(items))
 	for _, v := range items {
-		ok, err := f.Match(v)
+		ok, err := f.Scan(t, v)
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// maxDepth bounds the parser's recursion. Requests have a lower limit; see shape.Filter.
+// maxDepth bounds the parser's recursion. Requests have a lower limit; see maxBrackets.
 const maxDepth = 256
 
 // parse returns the syntax tree of an expression. The grammar is:
@@ -20,13 +20,18 @@ const maxDepth = 256
 //
 // No word is reserved: in `not in Tags`, the first word is a value. The parser therefore tries alternatives in order, but only one
 // alternative of a rule ever enters a bracket. So it reads each byte a fixed number of times, whatever the depth.
-func parse(text string) (expression, error) {
+//
+// The parser counts each node toward l, which may be nil.
+func parse(text string, l *limits) (expression, error) {
 	if !utf8.ValidString(text) {
 		return nil, errors.New("the filter is not valid UTF-8")
 	}
-	p := &parser{scanner: scanner{text: text}}
+	p := &parser{scanner: scanner{text: text}, limits: l}
 	p.space()
 	e := p.or()
+	if l != nil && l.exceeded != nil {
+		return nil, l.exceeded
+	}
 	if e != nil {
 		p.space()
 		if p.pos == len(text) {
@@ -40,7 +45,8 @@ func parse(text string) (expression, error) {
 // parser has a method for each rule. A rule that does not match returns nil, and its caller resets the position.
 type parser struct {
 	scanner
-	depth int
+	depth  int
+	limits *limits
 }
 
 func (p *parser) or() expression {
@@ -61,6 +67,7 @@ func (p *parser) or() expression {
 		if isLast || !p.infix("or") {
 			return c.simplified()
 		}
+		p.limits.operator()
 	}
 }
 
@@ -76,6 +83,7 @@ func (p *parser) and() expression {
 		if !p.infix("and") {
 			return c.simplified()
 		}
+		p.limits.operator()
 	}
 }
 
@@ -95,8 +103,10 @@ func (p *parser) not() expression {
 		switch e := p.not().(type) {
 		case nil:
 		case *negation:
+			p.limits.operator()
 			return e.operand
 		default:
+			p.limits.operator()
 			return &negation{e}
 		}
 	}
@@ -117,6 +127,7 @@ func (p *parser) bracketed(opening, closing string) expression {
 		return nil
 	}
 	p.depth++
+	p.limits.bracket(p.depth)
 	p.space()
 	e := p.or()
 	p.depth--
@@ -172,6 +183,7 @@ func (p *parser) comparison() expression {
 		return nil
 	}
 	c.text = p.text[start:p.pos]
+	p.limits.comparison(c)
 	return c
 }
 

@@ -6,7 +6,7 @@ type Redirect func(path []string) []string
 // NewRedirected is like New, but passes the selector of each comparison through redirect. Selectors
 // that begin with a variable of "any" or "all" stay as they are.
 func NewRedirected[T any](expr string, redirect Redirect) (*Filter[T], error) {
-	return newFilter(expr, whole[T](), redirect)
+	return newFilter(expr, whole[T](), redirect, nil)
 }
 
 // redirected applies c.redirect to a selector path, unless the path starts with a bound variable.

@@ -12,7 +12,7 @@ type Term struct {
 
 // Terms returns the terms of an expression that New has accepted. It leaves out those about a variable of "any" or "all".
 func Terms(expr string) []Term {
-	tree, err := parse(expr)
+	tree, err := parse(expr, nil)
 	if err != nil { // only for "", which has no terms
 		return nil
 	}

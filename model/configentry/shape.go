@@ -3,7 +3,7 @@ package configentry
 import (
 	"fmt"
 
-	"consul.internal/internal/shape"
+	"consul.internal/internal/filter"
 )
 
 // CheckShape returns an error if e's subset filters are too expensive to parse. Call it on entries from requests, before Prepare.
@@ -15,7 +15,7 @@ func (e *Entry) CheckShape() error {
 	for _, s := range e.Body.ServiceResolver.Subsets {
 		filters = append(filters, s.Filter)
 	}
-	if err := shape.Filters(filters); err != nil {
+	if err := filter.CheckLimits(filters...); err != nil {
 		return fmt.Errorf("Subsets: %w", err)
 	}
 	return nil

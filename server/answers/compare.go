@@ -97,8 +97,8 @@ func (r *Resolver) CompareZone(ctx context.Context, apex string, next *dnszone.Z
 
 func (r *Resolver) compare(ctx context.Context, after *Resolver, scope Scope) (*preview.Effect, error) {
 	set := nameSet{}
-	r.collect(set, scope)
-	after.collect(set, scope)
+	r.collect(nil, set, scope)
+	after.collect(nil, set, scope)
 	names := set.sorted()
 	changes := make([]preview.Name, len(names))
 	err := each(ctx, len(names), func(ctx context.Context, i int) {

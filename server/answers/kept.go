@@ -15,19 +15,18 @@ import (
 // Keeping returns the names that give this datacenter's clients an instance which a drain of any datacenter takes out. That includes the
 // names that do so only at agents with only_passing. After an error, the list may be incomplete.
 func (r *Resolver) Keeping(ctx context.Context, c *arrival.Change) ([]arrival.Kept, error) {
-	var names []authdns.Name
-	err := cpu.Run(ctx, cpu.Rows(r.state.Rows().Catalog(), ""), func() {
+	names, err := cpu.Scan(ctx, cpu.Rows(r.state.Rows().Catalog(), ""), func(t *cpu.Turn) ([]authdns.Name, error) {
 		set, scope := nameSet{}, Scope{Services: c.Services}
 		if c.AllServices {
 			_, scope.Queries = r.state.Queries().List(nil) // their services need not exist here
 			scope.Services = []string{catalog.AllServices}
 		}
-		r.collect(set, scope)
+		r.collect(t, set, scope)
 		for service := range r.Dependents(scope.Services) {
-			r.collectPorts(set, service)
+			r.collectPorts(t, set, service)
 			r.collectConnect(set, service)
 		}
-		names = set.sorted()
+		return set.sorted(), nil
 	})
 	if err != nil {
 		return nil, err

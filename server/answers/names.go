@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/query"
@@ -28,7 +29,7 @@ func (s nameSet) sorted() []authdns.Name {
 }
 
 // collect adds the names that depend on the scope.
-func (r *Resolver) collect(to nameSet, scope Scope) {
+func (r *Resolver) collect(t *cpu.Turn, to nameSet, scope Scope) {
 	add := func(n authdns.Name, keyword string) {
 		n.Owner = strings.TrimPrefix(n.Tag+".", ".") + n.Label + keyword + r.domain
 		to[n.Owner] = n
@@ -38,6 +39,9 @@ func (r *Resolver) collect(to nameSet, scope Scope) {
 	for service := range services {
 		add(authdns.Name{Kind: authdns.Service, Label: service}, ".service.")
 		_, instances := r.state.CatalogService(nil, service, false)
+		if t.Rows(len(instances)) != nil {
+			return
+		}
 		for _, i := range instances {
 			for _, tag := range i.Service.Tags {
 				if catalog.Resolvable(tag) {

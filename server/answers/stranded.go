@@ -31,16 +31,15 @@ func (r *Resolver) Stranded(ctx context.Context, d *catalog.Drain, services []st
 
 // StrandedBy is like Stranded for a drain that has started.
 func (r *Resolver) StrandedBy(ctx context.Context, d *catalog.Drain, services []string) (count int, listed []string, err error) {
-	var names []authdns.Name
-	err = cpu.Run(ctx, cpu.Rows(r.state.Rows().Catalog(), ""), func() {
+	names, err := cpu.Scan(ctx, cpu.Rows(r.state.Rows().Catalog(), ""), func(t *cpu.Turn) ([]authdns.Name, error) {
 		set := nameSet{}
-		r.collect(set, Scope{Services: services})
+		r.collect(t, set, Scope{Services: services})
 		for _, service := range services { // the preview has a row for each of these
 			delete(set, catalog.Fold(service)+".service."+r.domain)
-			r.collectPorts(set, catalog.Fold(service))
+			r.collectPorts(t, set, catalog.Fold(service))
 			r.collectConnect(set, catalog.Fold(service))
 		}
-		names = set.sorted()
+		return set.sorted(), nil
 	})
 	if err != nil {
 		return 0, nil, err
@@ -79,7 +78,10 @@ func (r *Resolver) StrandedBy(ctx context.Context, d *catalog.Drain, services []
 }
 
 // collectPorts adds the names of a service's named ports.
-func (r *Resolver) collectPorts(to nameSet, service string) {
+func (r *Resolver) collectPorts(t *cpu.Turn, to nameSet, service string) {
+	if t.Rows(r.state.Rows().Service(service, false)) != nil {
+		return
+	}
 	_, instances := r.state.CatalogService(nil, service, false)
 	for _, i := range instances {
 		for _, port := range i.Service.Ports {

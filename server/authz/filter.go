@@ -2,6 +2,7 @@ package authz
 
 import (
 	"consul.internal/acl"
+	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 )
@@ -10,6 +11,8 @@ import (
 type Filter struct {
 	*acl.Principal
 	Removed bool // at least one item was filtered out of the result
+	// Turn is set during a scan. Once its request has ended, the lists that the Filter returns are incomplete, and the scan fails.
+	Turn *cpu.Turn
 }
 
 // HidesRemovals reports whether the reply must conceal that items were filtered out. The anonymous
@@ -37,17 +40,21 @@ func (v *Filter) Check(c *catalog.Check) bool {
 // Readable returns the items for which sees returns true and sets v.Removed if any were dropped.
 // It does not modify the input slice.
 func Readable[T any](v *Filter, items []T, sees func(T) bool) []T {
-	for _, item := range items {
-		if !sees(item) {
-			v.Removed = true
-			var kept []T
-			for _, item := range items {
-				if sees(item) {
-					kept = append(kept, item)
-				}
-			}
-			return kept
+	var kept []T
+	dropped := false
+	for n, item := range items {
+		if v.Turn.Spend(cpu.Record) != nil {
+			return nil
 		}
+		switch seen := sees(item); {
+		case seen && dropped:
+			kept = append(kept, item)
+		case !seen && !dropped:
+			kept, dropped, v.Removed = append(kept, items[:n]...), true, true
+		}
+	}
+	if dropped {
+		return kept
 	}
 	return items
 }

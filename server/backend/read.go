@@ -21,7 +21,7 @@ func (s *Backend) Read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 }
 
 // Scan is like Read for a callback that may go through many rows. rows estimates their number before each run, and may be nil. A
-// long run waits for a turn, so the callback must only compute; see cpu.Run.
+// long run waits for a turn, so the callback must only compute; see cpu.Run. It reports its progress to v.Turn.
 func (s *Backend) Scan(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, rows func(state.Rows) int,
 	run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
 	var rights *string // fingerprint of the token's rules when the read began
@@ -47,11 +47,19 @@ func (s *Backend) Scan(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 			} else if *rights != v.Rules {
 				changed = at
 			}
-			if index, err = cpu.Compute(ctx, size, func() (uint64, error) { return run(ws, v) }); err != nil {
+			waited := size >= cpu.Long
+			index, err = cpu.Scan(ctx, size, func(t *cpu.Turn) (uint64, error) {
+				if rows != nil {
+					v.Turn = t
+					defer func() { v.Turn, waited = nil, waited || t.Taken() }()
+				}
+				return run(ws, v)
+			})
+			if err != nil {
 				return 0, err
 			}
 			// After a wait for a turn, the run may have read what was written after the token lost its rights.
-			if ran = v; size < cpu.Long {
+			if ran = v; !waited {
 				break
 			}
 		}

@@ -219,7 +219,7 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 			}
 		}
 		out.Entries = authz.Readable(v, out.Entries, v.Entry)
-		out.Entries, err = filter.Slice(wanted, out.Entries)
+		out.Entries, err = filter.Slice(v.Turn, wanted, out.Entries)
 		if in.Kind == "" && v.Removed {
 			// Fail rather than return a partial list: replication would delete the hidden entries.
 			return 0, acl.ErrMissingPermission(

@@ -204,7 +204,7 @@ func (s intentionOps) list(ctx context.Context, in *rpc.IntentionListRequest) (*
 				return !slices.ContainsFunc(in.Sources, i.From) && !slices.ContainsFunc(in.Destinations, i.To)
 			})
 		}
-		out.Intentions, err = filter.Slice(wanted, list)
+		out.Intentions, err = filter.Slice(v.Turn, wanted, list)
 		return index, err
 	})
 }

@@ -218,7 +218,7 @@ func (s *Ops) nowhere(ctx context.Context, c *arrival.Change) (services []string
 	}
 	d := c.Drain
 	d.Since = time.Now() // the time for which the names are resolved
-	effects := s.effects(&d)
+	effects := s.effects(nil, &d)
 	s.predictAll(ctx, nil, &d, effects)
 	for _, e := range effects {
 		switch {

@@ -44,9 +44,11 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 	if err != nil {
 		return nil, err
 	}
-	var effects []catalog.DrainEffect
 	var warnings warning.List
-	err = cpu.Run(ctx, cpu.Rows(s.Store.State().Rows().Catalog(), ""), func() { effects, warnings = s.effects(d), s.warnings(d) })
+	effects, err := cpu.Scan(ctx, cpu.Rows(s.Store.State().Rows().Catalog(), ""), func(t *cpu.Turn) ([]catalog.DrainEffect, error) {
+		warnings = s.warnings(d)
+		return s.effects(t, d), nil
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -114,13 +116,16 @@ func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 // effects lists the services in which d drains a healthy instance. Each entry counts the drained and the remaining healthy
 // instances. Services with the fewest remaining instances come first. Sidecars are omitted, because the mesh applies a service's
 // drains to its sidecars.
-func (s *Ops) effects(d *catalog.Drain) (list []catalog.DrainEffect) {
+func (s *Ops) effects(t *cpu.Turn, d *catalog.Drain) (list []catalog.DrainEffect) {
 	st := s.Store.State()
 	_, stored := st.Drains(nil)
 	active := catalog.ActiveDrains(stored, time.Now())
 	for name := range st.ServicesUnder(d) {
 		e := catalog.DrainEffect{Service: name}
 		_, instances := st.ServiceInstances(nil, name, false)
+		if t.Rows(len(instances)) != nil {
+			return nil
+		}
 		for _, i := range instances {
 			switch {
 			case steer.HealthOf(i, false) != steer.Healthy, i.Service.Kind == definition.KindProxy && d.Service == "":

@@ -10,13 +10,24 @@ import (
 
 // Inventory reads nodes together with their services and checks.
 type Inventory struct {
-	tx *memdb.Txn
-	ws memdb.WatchSet
+	tx    *memdb.Txn
+	ws    memdb.WatchSet
+	pacer Pacer // optional
 }
+
+// Pacer lets a long read pause. After it has returned an error, the read returns an incomplete list.
+type Pacer func(rows int) error
+
+func (p Pacer) ends(rows int) bool { return p != nil && p(rows) != nil }
 
 // Inventory returns a consistent view of the current inventory. Its lists are watched through
 // ws.
-func (s *State) Inventory(ws memdb.WatchSet) Inventory { return Inventory{s.read(ws), ws} }
+func (s *State) Inventory(ws memdb.WatchSet) Inventory {
+	return Inventory{tx: s.read(ws), ws: ws}
+}
+
+// Paced returns a view whose lists report their progress to p.
+func (r Inventory) Paced(p Pacer) Inventory { return Inventory{r.tx, r.ws, p} }
 
 // Nodes returns the given node or, if node is "", all nodes sorted by name. Each includes its
 // services and checks, sorted by ID.
@@ -35,6 +46,9 @@ func (r Inventory) Nodes(node string) (uint64, []*catalog.Inventory) {
 			i.Services = append(i.Services, row.Service)
 		}
 		out = append(out, i)
+		if r.pacer.ends(1 + len(i.Services) + len(i.Checks)) {
+			break
+		}
 	}
 	return index, out
 }
@@ -44,6 +58,9 @@ func (r Inventory) Instances() (uint64, []*catalog.Instance) {
 	out := []*catalog.Instance{}
 	for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, "") {
 		out = append(out, bareInstance(r.tx, row))
+		if r.pacer.ends(1) {
+			break
+		}
 	}
 	return max(indexAt(r.tx, r.ws, keyServices, nil), indexAt(r.tx, r.ws, keyNodes, nil)), out
 }
