@@ -72,7 +72,8 @@ type fullCopy struct {
 	// FullCurrent.
 	proof     *value
 	complete  uint64 // value of versions when proof was set
-	versions  uint64 // sum of the versions of all names
+	versions  uint64 // sum of the stamps of all names
+	proven    bool   // the copy has been current since the server last stopped sending it
 	derived   *derivedNames
 	seen      map[Subject]Position // newest position that lookups saw, by name; the copy must not return older data
 	dotted    int                  // number of nodes with a dot in their name
@@ -145,9 +146,9 @@ func (f *fullCopy) content(s Subject) content {
 	return content{}
 }
 
-// version returns a number that changes whenever the name is received again. Unlike the digest, the version does not depend on how
-// the content is saved.
-func (n *fullName) version(s Subject) uint64 { return s.hash() * (2*n.position.Index + 1) }
+// stamp returns the name's share of fullCopy.versions. Unlike the digest, it depends neither on how the content is saved nor on the
+// output of checks.
+func (n *fullName) stamp(s Subject) uint64 { return s.hash() * (2*n.version + 1) }
 
 // set replaces a name, or deletes it if v is absent.
 func (f *fullCopy) set(s Subject, v *value) {
@@ -160,7 +161,7 @@ func (f *fullCopy) set(s Subject, v *value) {
 		f.sums[old.bucket] -= old.sum
 		f.bytes -= old.digest.weight
 		f.dotted -= dotted
-		f.versions -= old.version(s)
+		f.versions -= old.stamp(s)
 		delete(f.names, s)
 	}
 	if v.absent() {
@@ -171,7 +172,7 @@ func (f *fullCopy) set(s Subject, v *value) {
 	f.sums[n.bucket] += n.sum
 	f.bytes += n.digest.weight
 	f.dotted += dotted
-	f.versions += n.version(s)
+	f.versions += n.stamp(s)
 }
 
 // load reads the full copy from disk, and returns the position and time at which the copy was complete. It returns nil if the
@@ -312,6 +313,9 @@ func (f *fullCopy) nextAsk() (a Ask, ok bool) {
 func (f *fullCopy) setState(state FullState) {
 	if state != FullCurrent && f.proof != nil && f.proof.session != nil {
 		f.proof = f.proof.lastKnown()
+	}
+	if f.proven && state != FullCurrent && state != FullLoading {
+		f.proven = false
 		f.saveProof()
 	}
 	if state != f.state {
@@ -469,11 +473,14 @@ func (f *fullCopy) handleProgress(session *serverSession, e Event, asOf time.Tim
 		for s := range f.doubtful {
 			f.change(s, new(value), true) // the token may have lost the right to read it
 		}
-		f.proof, f.complete = newValue(e.Position, session, asOf), f.versions
+		outdated := !f.proven || f.complete != f.versions || !f.proof.position.sameLife(e.Position) // output alone saves no proof
+		f.proof, f.complete, f.proven = newValue(e.Position, session, asOf), f.versions, true
 		f.doubtful, f.seen, f.expected, f.failures = nil, nil, 0, 0
 		f.upstream.floor.raise(e.Position)
 		f.reserve(f.bytes)
-		f.saveProof()
+		if outdated {
+			f.saveProof()
+		}
 		if f.dropped {
 			f.dropped = false
 			f.log.Info("the full copy of a datacenter is current again", zap.String("datacenter", f.datacenter))

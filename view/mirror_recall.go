@@ -86,7 +86,7 @@ func (f *fullCopy) value(s Subject) (v *value) {
 			v = newValue(n.position, nil, n.asOf)
 			v.learned = n.learned
 		}
-		v.content, v.changed = n.content, n.changed
+		v.content, v.changed, v.version = n.content, n.changed, n.version
 	case v != nil && s.Kind == KindAddress && f.versions == f.complete: // a partial transfer could yield a state that never existed
 		a, _ := parseAddr(s.Name) // the subject is valid
 		v.address = f.derive().addrs[a]

@@ -13,7 +13,8 @@ import (
 type Storage interface {
 	// Load returns all records of a datacenter.
 	Load(datacenter string) []Record
-	// Put stores a record, replacing any existing record for the same name.
+	// Put stores a record, replacing any existing record for the same name. If both have the same Version and differ only in the
+	// output of checks, a restart may bring the former record back.
 	Put(Record)
 	// Drop removes a name. If scrub is set, its data is also promptly erased from disk.
 	Drop(datacenter string, s Subject, scrub bool)
@@ -25,6 +26,7 @@ type Record struct {
 	Subject    Subject
 	Position   Position
 	Changed    uint64              // index of the last change
+	Version    uint64              // index of the last change other than the output of checks; 0 if unknown
 	Learned    time.Time           // when the answer was last known to be current, by the wall clock
 	Changes    []changefeed.Change // changes that rebuild the content from scratch
 	Zone       *dnszone.Zone       // takes the place of Changes for KindZone
@@ -67,13 +69,14 @@ func (r *Record) value() *value {
 	if r.Changed != 0 {
 		v.changed = r.Changed
 	}
+	v.version = r.Version
 	return v
 }
 
 // record converts v to its persistent form.
 func (v *value) record(datacenter string, s Subject, clock boottime.Clock) Record {
 	r := Record{
-		Datacenter: datacenter, Subject: s, Position: v.position, Changed: v.changed,
+		Datacenter: datacenter, Subject: s, Position: v.position, Changed: v.changed, Version: v.version,
 		Learned: clock.Wall(v.asOf), Zone: zoneOf(v.document),
 	}
 	if r.Zone == nil {

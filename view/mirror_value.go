@@ -22,6 +22,7 @@ type value struct {
 	content
 	position Position
 	changed  uint64         // index of the last change known to this mirror
+	version  uint64         // Record.Version; see mirror_version.go
 	asOf     time.Time      // when the value was last known to be current, by MirrorDeps.Clock
 	learned  time.Time      // Record.Learned, if the value is from disk
 	session  *serverSession // session that keeps the value current, or nil
@@ -31,7 +32,7 @@ type value struct {
 
 // newValue returns an empty value at position t. session is the session that delivered the value, or nil.
 func newValue(t Position, session *serverSession, asOf time.Time) *value {
-	v := &value{position: t, changed: t.Index, asOf: asOf, session: session}
+	v := &value{position: t, changed: t.Index, version: t.Index, asOf: asOf, session: session}
 	v.earlier = v.beat()
 	return v
 }
@@ -118,7 +119,7 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 		v = &value{changed: e.Position.Index}
 	}
 	if !e.Reset && len(e.Changes) == 0 {
-		now.content, now.changed = v.content, v.changed
+		now.content, now.changed, now.version = v.content, v.changed, v.version
 		return now
 	}
 	switch e.Subject.Kind {
@@ -154,6 +155,9 @@ func (v *value) next(e *Event, session *serverSession, asOf time.Time) *value {
 	}
 	if now.content == v.content {
 		now.changed = v.changed
+	}
+	if now.position.sameLife(v.position) && now.sameButOutput(v.content) {
+		now.version = v.version
 	}
 	return now
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // This file converts subjects and changes to and from their stored form. The file of saved names uses that form, and so do the
-// hashes in the name index and in full copies. It must not change, because a downgraded agent reads the file, and agents of
-// different releases compare the hashes.
+// hashes in the name index and in full copies. It must not change, because an agent reads the files of earlier releases, and
+// agents of different releases compare the hashes.
 //
 // The stored form has no KindEndpoints, KindPolicy or KindOwner. It represents these kinds as services whose names begin with a NUL
 // byte, with the payload inside the resolver. Other kinds are the same in both forms, so a reader always calls FromStored.

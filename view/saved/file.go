@@ -1,9 +1,9 @@
 package saved
 
 import (
-	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"io"
 	"reflect"
 	"time"
 
@@ -13,18 +13,20 @@ import (
 	"consul.internal/view"
 )
 
-// A file is a sequence of records: magic, length of the body, CRC32C of length and body
-// (Castagnoli, RFC 3720 appendix B.4), and the body in CBOR. A later record of a name
-// replaces an earlier one.
+// A file is a sequence of records. A record replaces, patches or removes the earlier record of its name. It has one or more parts, so
+// that neither the writer nor the reader needs a buffer for a whole service. A part consists of the magic, the length of the body, the
+// CRC32C of length and body (Castagnoli, RFC 3720 appendix B.4), and the body in CBOR.
 const (
-	recordMagic = "cVw1" // lets the reader resynchronize after a corrupt record
+	recordMagic = "cVw2" // lets the reader resynchronize after a corrupt part
+	// formerMagic begins the records of releases up to 0.8.0, which have one part and are never patches. Those releases skip parts with
+	// recordMagic. A file therefore never has both, or a downgraded agent would take the former records for the latest.
+	formerMagic = "cVw1"
 	recordHead  = len(recordMagic) + 4 + 4
-	maxRecord   = 64 << 20 // larger than anything a mirror accepts
-	maxFile     = 256 << 20
+	maxPart     = 64 << 20 // larger than any record of release 0.8.0
+	partChanges = 64
 )
 
-// body is the content of a record: a name with its last known answer, or its removal. It uses the format of release 0.2.0, so that
-// a downgraded agent can read it.
+// body is the content of a record or of one of its parts: a name with its last known answer, a patch of that answer, or its removal.
 type body struct {
 	Datacenter string              `cbor:"d"`
 	Kind       view.Kind           `cbor:"k"`
@@ -33,8 +35,15 @@ type body struct {
 	Gone       bool                `cbor:"g,omitempty"`
 	Position   view.Position       `cbor:"t"`
 	Changed    uint64              `cbor:"x,omitempty"`
+	Version    uint64              `cbor:"v,omitempty"`
 	Learned    int64               `cbor:"l,omitempty"` // Unix nanoseconds
 	Changes    []view.StoredChange `cbor:"c,omitempty"`
+
+	Base    *uint32  `cbor:"b,omitempty"` // for a patch: the checksum of the last part of the record that it continues
+	Removed []member `cbor:"r,omitempty"` // for a patch
+
+	Part int  `cbor:"i,omitempty"` // counts the parts of a record from 0
+	More bool `cbor:"m,omitempty"` // another part follows
 }
 
 func (b *body) subject() view.Subject { return view.Subject{Kind: b.Kind, Name: b.Name} }
@@ -42,9 +51,17 @@ func (b *body) subject() view.Subject { return view.Subject{Kind: b.Kind, Name: 
 func (b *body) key() key { return key{b.Datacenter, b.subject().FromStored()} }
 
 func (b *body) record() *view.Record {
-	r := &view.Record{Datacenter: b.Datacenter, Position: b.Position, Changed: b.Changed, Learned: time.Unix(0, b.Learned)}
+	r := &view.Record{
+		Datacenter: b.Datacenter, Position: b.Position, Changed: b.Changed, Version: b.Version, Learned: time.Unix(0, b.Learned),
+	}
 	r.Subject, r.Changes = view.FromStored(b.subject(), b.Changes)
 	return r
+}
+
+// valid reports whether b, which was read from a file, is well formed.
+func (b *body) valid() bool {
+	setsNothing := b.Base != nil && len(b.Changes) == 0
+	return b.Gone || setsNothing || b.record().Valid()
 }
 
 // bodyOf returns the on-disk form of r, or a tombstone for k if r is nil.
@@ -52,10 +69,16 @@ func bodyOf(k key, r *view.Record) *body {
 	s := k.subject.ToStored()
 	b := &body{Datacenter: k.datacenter, Kind: s.Kind, Name: s.Name, Gone: r == nil}
 	if r != nil {
-		b.Position, b.Changed, b.Learned = r.Position, r.Changed, r.Learned.UnixNano()
+		b.Position, b.Changed, b.Version, b.Learned = r.Position, r.Changed, r.Version, r.Learned.UnixNano()
 		_, b.Changes = view.ToStored(k.subject, r.Changes)
 	}
 	return b
+}
+
+// extent describes a record in the file.
+type extent struct {
+	size int
+	sum  uint32 // the checksum of the last part
 }
 
 // codec converts record bodies to and from CBOR.
@@ -76,75 +99,42 @@ func newCodec() (codec, error) {
 	return codec{enc, dec}, err
 }
 
-// encode appends a record to b.
-func (c codec) encode(b []byte, r *body) ([]byte, error) {
-	content, err := c.enc.Marshal(r)
-	if err != nil {
-		return b, err
+// encode writes a record to w. An error of the kind fault.Invalid concerns only this record, whose parts so far a reader ignores.
+func (c codec) encode(w io.Writer, r *body) (at extent, err error) {
+	changes, removed := r.Changes, r.Removed
+	part := *r
+	for part.More = true; part.More; part.Part++ {
+		part.Changes, changes = cut(changes)
+		part.Removed, removed = cut(removed)
+		part.More = len(changes)+len(removed) > 0
+		content, err := c.enc.Marshal(&part)
+		if err != nil {
+			return at, fault.Newf(fault.Invalid, "could not encode %s for the DNS cache file: %w", r.key().subject, err)
+		}
+		if len(content) > maxPart {
+			return at, fault.Newf(fault.Invalid,
+				"%s is too large to be saved in the DNS cache file: %d bytes; after a restart it is fetched from a server",
+				r.key().subject, len(content))
+		}
+		head := binary.BigEndian.AppendUint32([]byte(recordMagic), uint32(len(content)))
+		at.sum = checksum(head[len(recordMagic):], content)
+		for _, b := range [][]byte{binary.BigEndian.AppendUint32(head, at.sum), content} {
+			if _, err := w.Write(b); err != nil {
+				return at, err
+			}
+			at.size += len(b)
+		}
 	}
-	if len(content) > maxRecord {
-		return b, fault.Newf(fault.Invalid,
-			"%s is too large to be saved in the DNS cache file: %d bytes; after a restart it is fetched from a server",
-			r.key().subject, len(content))
-	}
-	b = append(b, recordMagic...)
-	start := len(b)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(content)))
-	b = binary.BigEndian.AppendUint32(b, checksum(b[start:], content))
-	return append(b, content...), nil
+	return at, nil
+}
+
+// cut returns the elements of s for the next part, and the rest.
+func cut[T any](s []T) (head, rest []T) {
+	n := min(len(s), partChanges)
+	return s[:n], s[n:]
 }
 
 func checksum(length, content []byte) uint32 {
 	t := crc32.MakeTable(crc32.Castagnoli)
 	return crc32.Update(crc32.Checksum(length, t), t, content)
-}
-
-// decode returns the first record in b and its size, or false if the record is corrupt. The
-// spent result is the number of bytes checksummed, even on failure.
-func (c codec) decode(b []byte) (r *body, size, spent int, ok bool) {
-	if len(b) < recordHead || string(b[:len(recordMagic)]) != recordMagic {
-		return nil, 0, 0, false
-	}
-	length := b[len(recordMagic) : len(recordMagic)+4]
-	n := int(binary.BigEndian.Uint32(length))
-	if n < 0 || n > maxRecord || n > len(b)-recordHead { // n can be negative on a 32-bit machine
-		return nil, 0, 0, false
-	}
-	content := b[recordHead : recordHead+n]
-	if checksum(length, content) != binary.BigEndian.Uint32(b[len(recordMagic)+4:]) {
-		return nil, 0, n, false
-	}
-	r = &body{}
-	if c.dec.Unmarshal(content, r) != nil || (!r.Gone && !r.record().Valid()) {
-		return nil, 0, n, false
-	}
-	return r, recordHead + n, n, true
-}
-
-// decodeAll calls visit for each valid record in b and returns the number of corrupt regions
-// that it skipped.
-func (c codec) decodeAll(b []byte, visit func(r *body, size int)) (damaged int) {
-	// Without a limit, a file with the magic at every position would take quadratic
-	// time.
-	budget := 4 * len(b)
-	broken := false
-	for len(b) > 0 && budget >= 0 {
-		r, size, spent, ok := c.decode(b)
-		budget -= spent
-		if ok {
-			visit(r, size)
-			b, broken = b[size:], false
-			continue
-		}
-		if !broken {
-			damaged++
-			broken = true
-		}
-		next := bytes.Index(b[1:], []byte(recordMagic))
-		if next < 0 {
-			break
-		}
-		b = b[1+next:]
-	}
-	return damaged
 }

@@ -2,10 +2,8 @@ package saved
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -20,7 +18,6 @@ import (
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
-	"consul.internal/model/dnszone"
 	"consul.internal/view"
 )
 
@@ -30,7 +27,6 @@ type Config struct {
 	Delay   time.Duration // how long changes are batched before being written
 	Retry   time.Duration // pause after a failed write
 	Records int           // maximum number of names in the file
-	Bytes   int64         // maximum size of a file that is read
 	Rate    rate.Limit    // sustained limit on appended bytes per second; 0 means no limit
 	Owner   string        // identifies the agent's ACL token; names saved under a different owner are deleted
 }
@@ -42,7 +38,6 @@ func DefaultConfig(path string) Config {
 		Delay:   500 * time.Millisecond, // a new name is on disk within a second
 		Retry:   5 * time.Second,        // a full disk is unlikely to recover sooner
 		Records: 12000,                  // a full view.Budget, plus headroom for datacenters not currently mirrored
-		Bytes:   maxFile,
 	}
 }
 
@@ -52,7 +47,6 @@ func FullConfig(path string, memory int) Config {
 	const smallestName = 512 // minimum size that view.FullBudget charges for a name
 	c := DefaultConfig(path)
 	c.Records += memory / smallestName
-	c.Bytes = max(c.Bytes, 4*int64(memory)) // half of the file may be unused
 	c.Rate = 64 << 10
 	return c
 }
@@ -85,14 +79,15 @@ type Store struct {
 	rewrite bool           // the file must be replaced
 	leaving bool           // the agent is leaving, so Drop keeps mesh policies; see KeepPolicies
 	state   int            // 0: new, 1: open, 2: closed
-	size    int            // file size in bytes
-	unused  int            // bytes of replaced and removed records
 
 	changes, synced atomic.Uint64 // how many changes there have been, and how many of them are durable
 	syncWanted      atomic.Bool
 
 	// Accessed only by the run goroutine.
 	out     file
+	filed   map[key]*filed
+	size    int64 // file size in bytes
+	unused  int64 // bytes of patches, and of replaced and removed records
 	failing bool
 	credit  *rate.Limiter // enforces Config.Rate; one token is one byte
 }
@@ -111,13 +106,11 @@ type key struct {
 type entry struct {
 	view.Record
 	owner string
-	size  int           // encoded size in the file; 0 until written
-	base  *dnszone.Zone // the DNS zone version that is on disk; nil once this entry is written
 }
 
 // New validates cfg and returns an empty Store. The file is not read until Open is called.
 func New(cfg Config, log *zap.Logger) (*Store, error) {
-	if cfg.Path == "" || cfg.Delay <= 0 || cfg.Retry <= 0 || cfg.Records <= 0 || cfg.Bytes <= 0 || log == nil {
+	if cfg.Path == "" || cfg.Delay <= 0 || cfg.Retry <= 0 || cfg.Records <= 0 || log == nil {
 		return nil, fault.Newf(fault.Invalid, "bug: the DNS cache file needs a path, positive limits and a logger: %+v", cfg)
 	}
 	codec, err := newCodec()
@@ -128,7 +121,7 @@ func New(cfg Config, log *zap.Logger) (*Store, error) {
 		cfg: cfg, log: log, codec: codec, owner: cfg.Owner, credit: rate.NewLimiter(cfg.Rate, burst),
 		open: func(path string, flag int) (file, error) { return os.OpenFile(path, flag, durable.FileMode) },
 		wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
-		current: map[key]*entry{}, pending: map[key]*entry{},
+		current: map[key]*entry{}, pending: map[key]*entry{}, filed: map[key]*filed{},
 	}, nil
 }
 
@@ -147,61 +140,6 @@ func (s *Store) Open(context.Context) error {
 	s.read()
 	s.wg.Go(s.run)
 	return nil
-}
-
-func (s *Store) read() {
-	info, err := os.Stat(s.cfg.Path)
-	var data []byte
-	if err == nil && info.Size() > s.cfg.Bytes {
-		err = fmt.Errorf("the DNS cache file has %d bytes; the maximum is %d", info.Size(), s.cfg.Bytes)
-	}
-	if err == nil {
-		data, err = os.ReadFile(s.cfg.Path)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	s.changes.Add(1) // the former process may not have synced the file
-	if err != nil {
-		s.log.Warn("could not read the DNS cache file; the agent starts without it and fetches the answers from the servers",
-			zap.String("file", s.cfg.Path), zap.Error(err))
-		s.rewrite = true
-		return
-	}
-	s.size = len(data)
-	kept, erase := 0, false
-	damaged := s.codec.decodeAll(data, func(r *body, size int) {
-		k := r.key()
-		old, e := s.current[k], &entry{Record: *r.record(), owner: r.Owner, size: size}
-		erase = erase || e.HasDefinitions()
-		if !r.Gone && r.Owner == s.owner && !e.patch(old) {
-			s.rewrite = true // keep the zone version from before the damaged record
-			return
-		}
-		if old != nil {
-			kept -= old.size
-			delete(s.current, k)
-		}
-		switch {
-		case r.Gone:
-		case r.Owner != s.owner && !k.outlastsOwner():
-			erase = true
-		default:
-			s.current[k] = e
-			kept += e.size
-		}
-	})
-	if erase { // the file has records of another token, or check definitions that may hold secrets
-		s.rewrite = true
-		notify.Signal(s.wake)
-		notify.Signal(s.urgent)
-	}
-	s.unused = s.size - kept
-	if damaged > 0 {
-		s.rewrite = true
-		s.log.Warn("some answers in the DNS cache file are damaged; the agent fetches them from the servers again",
-			zap.String("file", s.cfg.Path), zap.Int("places", damaged), zap.Int("names", len(s.current)))
-	}
 }
 
 // Load returns all saved records for a datacenter.
@@ -296,9 +234,6 @@ func (s *Store) applyPending() map[key]*entry {
 	changes := s.pending
 	s.pending = map[key]*entry{}
 	for k, e := range changes {
-		if old := s.current[k]; old != nil && (e == nil || !e.continues(old)) {
-			s.unused += old.size
-		}
 		if e == nil {
 			delete(s.current, k)
 		} else {
@@ -383,165 +318,4 @@ func (s *Store) pause(d time.Duration) (stopped bool) {
 		return true
 	}
 	return false
-}
-
-func (s *Store) flush() error {
-	s.mu.Lock()
-	changes := s.applyPending()
-	var all map[key]*entry
-	const little = 1 << 20 // less garbage than this is not worth compacting
-	if s.rewrite || (s.unused > little && s.unused > s.size/2) {
-		s.rewrite = false
-		all = make(map[key]*entry, len(s.current))
-		for k, e := range s.current {
-			all[k] = e
-		}
-	}
-	s.mu.Unlock()
-	if all != nil {
-		return s.writeAll(all)
-	}
-	if len(changes) == 0 {
-		return nil
-	}
-	return s.append(changes)
-}
-
-// append writes one record per change to the end of the file.
-func (s *Store) append(changes map[key]*entry) error {
-	var buf []byte
-	sizes := map[*entry]int{}
-	removals := 0
-	for k, e := range changes {
-		start := len(buf)
-		var err error
-		if buf, err = s.codec.encode(buf, e.body(k, true)); err != nil {
-			s.log.Warn("could not save the answer for a DNS name on disk; after a restart it is missing until a server answers",
-				zap.String("name", k.subject.String()), zap.Error(err))
-			continue
-		}
-		if e == nil {
-			removals += len(buf) - start
-		} else {
-			sizes[e] = len(buf) - start
-		}
-	}
-	if err := s.openOut(); err != nil {
-		return err
-	}
-	if _, err := s.out.Write(buf); err != nil {
-		return err
-	}
-	if s.cfg.Rate != 0 && s.delay() < maxDelay {
-		s.credit.ReserveN(time.Now(), min(len(buf), burst))
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.size += len(buf)
-	s.unused += removals
-	for e, size := range sizes {
-		if e.base != nil { // count a zone patch as garbage, so that patches trigger compaction
-			s.unused, size = s.unused+size, e.size
-		}
-		e.size, e.base = size, nil
-	}
-	return nil
-}
-
-// openOut opens the file for appending, unless it is open.
-func (s *Store) openOut() error {
-	if s.out != nil {
-		return nil
-	}
-	f, err := s.open(s.cfg.Path, os.O_CREATE|os.O_WRONLY|os.O_APPEND)
-	if err == nil {
-		s.out = f
-	}
-	return err
-}
-
-// body returns the record for an entry, or for its removal if e is nil. If appended is set, a DNS zone is encoded as a patch
-// against the version that is already in the file.
-func (e *entry) body(k key, appended bool) *body {
-	if e == nil {
-		return bodyOf(k, nil)
-	}
-	r := e.Record
-	switch {
-	case r.Zone != nil && appended:
-		r.Changes = view.PatchChanges(r.Zone.PatchFrom(e.base))
-	case r.Zone != nil:
-		r.Changes = view.PatchChanges(r.Zone.PatchFrom(nil))
-	}
-	b := bodyOf(k, &r)
-	b.Owner = e.owner
-	return b
-}
-
-// writeAll atomically replaces the file by writing, syncing and renaming a temporary file.
-func (s *Store) writeAll(all map[key]*entry) (err error) {
-	keys := make([]key, 0, len(all))
-	for k := range all {
-		keys = append(keys, k)
-	}
-	slices.SortFunc(keys, func(a, b key) int { // newest first, since at most cfg.Records are written
-		return all[b].Learned.Compare(all[a].Learned)
-	})
-	tmp := s.cfg.Path + ".tmp"
-	f, err := s.open(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, f.Close())
-		}
-	}()
-	sizes := map[*entry]int{}
-	size := 0
-	var buf []byte
-	for _, k := range keys[:min(len(keys), s.cfg.Records)] {
-		buf, err = s.codec.encode(buf[:0], all[k].body(k, false))
-		if err != nil {
-			s.log.Warn("could not save the answer for a DNS name on disk; after a restart it is missing until a server answers",
-				zap.String("name", k.subject.String()), zap.Error(err))
-			continue
-		}
-		if _, err = f.Write(buf); err != nil {
-			return err
-		}
-		sizes[all[k]] = len(buf)
-		size += len(buf)
-	}
-	if err = f.Sync(); err != nil {
-		return err
-	}
-	if err = durable.Rename(tmp, s.cfg.Path); err != nil {
-		return err
-	}
-	s.replace(f)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.size, s.unused = size, 0
-	for e, bytes := range sizes {
-		e.size, e.base = bytes, nil
-	}
-	for k, e := range all { // account for records superseded during the write, and drop those that did not fit
-		if s.current[k] != e {
-			s.unused += e.size
-		} else if _, written := sizes[e]; !written {
-			delete(s.current, k)
-		}
-	}
-	return nil
-}
-
-// replace makes f the file that append writes to.
-func (s *Store) replace(f file) {
-	if s.out != nil {
-		if err := s.out.Close(); err != nil {
-			s.log.Debug("could not close the old file of saved names", zap.String("file", s.cfg.Path), zap.Error(err))
-		}
-	}
-	s.out = f
 }

@@ -192,7 +192,7 @@ func TestSavedDamage(t *testing.T) {
 		check := func(what string, damaged []byte, least int) {
 			t.Helper()
 			found := map[string]bool{}
-			s.codec.decodeAll(damaged, func(b *body, _ int) {
+			s.codec.newDecoder(bytes.NewReader(damaged), int64(len(damaged))).each(func(b *body, _ extent) {
 				r, w := b.record(), whole[b.Name]
 				if b.Gone || r.Position != w.Position || r.Changes[1].Instance.Node.Name != "b" || r.Datacenter != "dc1" {
 					t.Errorf("%s: damage was used: %+v", what, b)
@@ -379,8 +379,8 @@ func TestOwner(t *testing.T) {
 	})
 }
 
-// TestMeshSubjectsAreSavedForRelease020 checks that the file names a policy as a downgraded agent expects.
-func TestMeshSubjectsAreSavedForRelease020(t *testing.T) {
+// TestMeshSubjectsKeepTheirStoredForm checks that the file names a policy as the files of earlier releases do.
+func TestMeshSubjectsKeepTheirStoredForm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "names")
 		s, _ := openSaved(t, path)

@@ -10,28 +10,15 @@ import (
 // no answers. The old list keeps private names away from the recursors until the new token has fetched a new list.
 func (k key) outlastsOwner() bool { return k.subject.Kind == view.KindZones }
 
-// continues reports whether e is a newer version of the DNS zone in old, which may be nil. If so, it prepares e to be written as a
-// patch against the version on disk.
-func (e *entry) continues(old *entry) bool {
-	if old == nil || old.Zone == nil || e.Zone == nil || old.owner != e.owner {
-		return false
-	}
-	e.base, e.size = old.Zone, old.size
-	if old.base != nil || old.size == 0 { // old was never written
-		e.base = old.base
-	}
-	return true
-}
-
-// patch builds e.Zone by applying e's changes to before, the previous record of the DNS zone, which may be nil. It reports false if
+// patchZone builds e.Zone by applying e's changes to before, the previous record of the DNS zone, which may be nil. It reports false if
 // the changes do not apply to that version. Other kinds of records are left unchanged.
-func (e *entry) patch(before *entry) bool {
+func (e *filed) patchZone(before *filed) bool {
 	if e.Subject.Kind != view.KindZone {
 		return true
 	}
 	var err error
 	if before != nil && e.Changes[0].Patch.Base != 0 {
-		e.Zone, e.size = before.Zone, e.size+before.size
+		e.Zone, e.size = before.Zone, before.size
 	}
 	e.Zone, err = view.Patched(e.Zone, e.Changes)
 	e.Changes = nil
