@@ -124,6 +124,9 @@ func (r *Resolver) drainedSubsets(d *catalog.Drain, service string) (names []str
 		return nil
 	}
 	rules := view.NewRules(e.Names())
+	if rules == nil { // the resolver has only settings of the mesh
+		return nil
+	}
 	_, instances := r.state.ServiceInstances(nil, service, false)
 	_, _, drains := r.state.Steering(nil, service)
 	for _, subset := range slices.Sorted(maps.Keys(rules.Subsets)) {
