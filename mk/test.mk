@@ -1,5 +1,8 @@
 # Long tests of single subjects.
 
+# With this flag, go test runs the tests in a network namespace that has only loopback.
+IN_NAMESPACE = -exec "unshare -n sh -c 'ip link set lo up && exec \"\$$@\"' -"
+
 test-long: build ### run every package in its long form (PACKAGES, TESTFLAGS)
 	$(GOTEST) -timeout 30m $(NOT_MANUAL_OR_RECORDED) $(TESTFLAGS) $(PACKAGES)
 
@@ -44,6 +47,15 @@ test-upgrade: ### upgrade a cluster of the release FROM (default 7b9dedf) under 
 test-backup: ### save and restore SIZE (default 500) MB of keys at a leader, a follower and a client, under writes (some GiB)
 	$(GO) test -count=1 -v -timeout 30m -run '^TestBackup$$' ./test/scenario/api -args -backup.size=$(or $(SIZE),500)
 
+# test/README.md describes the parts that RUN selects. A BINARY from the command line is tested as it is.
+ROW ?= 1000
+SIZES_BINARY = $(if $(DIVISOR),$(BUILD)/consul-divided,$(BINARY))
+test-sizes: ### run every route and command, watches and an outage at a ROW of the sizing table: 1000, 30000 or 300000 (root; RUN, BINARY, DIVISOR)
+	$(if $(filter file,$(origin BINARY)),$(GO) build -o $(SIZES_BINARY) \
+		-ldflags '$(LDFLAGS) $(if $(DIVISOR),-X consul.internal/rpc/codec.divisor=$(DIVISOR))' ./cmd/consul)
+	CONSUL_BINARY=$(abspath $(SIZES_BINARY)) $(GO) test -count=1 -v -vet=off -timeout 2h $(IN_NAMESPACE) \
+		-run '^Test(EverythingHasACase|Row|Growth)$$/($(RUN))' ./test/sizes -args -sizes.row=$(ROW) -sizes.costs=$(abspath $(BUILD))/sizes
+
 test-migrate: ### copy KEYS (default 100000) keys, a token for each hundred and all other kinds between two clusters, with two interruptions
 	$(GO) test -count=1 -v -timeout 30m -run '^TestMigrate$$' ./cmd/consul -args -migrate.keys=$(or $(KEYS),100000)
 
@@ -51,7 +63,7 @@ test-follow: ### follow a mock of Consul under changes and outages for DURATION 
 	$(GO) test -count=1 -v -timeout 60m -run '^TestFollowed' ./test/scenario/federation -args -follow.for=$(or $(DURATION),1h)
 
 test-discover: ### run consul-discover against mocks of EC2 and Kubernetes, in a network namespace (root)
-	$(GO) test -C cmd/consul-discover -count=1 -v -exec "unshare -n sh -c 'ip link set lo up && exec \"\$$@\"' -" .
+	$(GO) test -C cmd/consul-discover -count=1 -v $(IN_NAMESPACE) .
 
 # Fake time: it takes as long as the processor needs.
 test-large: ### put MEMBERS (default 1000) agents into one pool that loses packets for ten virtual minutes (hours, some GiB)
