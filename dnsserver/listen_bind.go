@@ -152,7 +152,8 @@ func (b *binder) listenUDP(ctx context.Context, e endpoint, port uint16, n int) 
 		return nil, err
 	}
 	c := packets.(*net.UDPConn)
-	_ = c.SetReadBuffer(udpReadBuffer) // limited by net.core.rmem_max
+	_ = c.SetReadBuffer(udpReadBuffer)   // limited by net.core.rmem_max
+	_ = c.SetWriteBuffer(udpWriteBuffer) // limited by net.core.wmem_max
 	raw, err := c.SyscallConn()
 	if err == nil && e.udp > 1 {
 		err = udp.ReusePort(raw)

@@ -20,6 +20,9 @@ const (
 	// udpReadBuffer is the size of a socket's receive buffer. It has room for about 5,000 small
 	// queries that arrive while the CPU is busy.
 	udpReadBuffer = 4 << 20
+	// udpWriteBuffer is the size of its send buffer. While a router or client answers no ARP, Linux keeps as many replies for it as
+	// the default buffer holds (unres_qlen_bytes), and no other client would get one.
+	udpWriteBuffer = udpReadBuffer
 	// readPause is the delay after an unexpected socket error, so that a persistent error does not
 	// cause a busy loop.
 	readPause = 5 * time.Millisecond

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
+	"consul.internal/dnsserver/udp"
 	"consul.internal/internal/metrics"
 )
 
@@ -50,6 +51,7 @@ type Stats struct {
 	Ignored        uint64           // messages that are not queries and get no reply
 	Dropped        uint64           // queries dropped because the queue was full
 	SocketDropped  uint64           // datagrams that the kernel dropped at the UDP sockets
+	Unsent         uint64           // UDP replies that could not be sent
 	Late           uint64           // UDP queries that were answered after waiting more than observe.LateAfter for the server
 	RefusedConns   uint64           // connections refused because of a connection limit
 	Panics         uint64           // queries that hit a bug and were answered with SERVFAIL
@@ -71,7 +73,8 @@ func (s *Server) Stats() Stats {
 		UDP: c.udp.Load(), TCP: c.tcp.Load(), Ignored: c.ignored.Load(), Dropped: c.dropped.Load(),
 		RefusedConns: c.refusedConns.Load(), Panics: c.panics.Load(), Stale: c.stale.Load(),
 		Truncated: c.truncated.Load(), Limited: c.limited.Load(), UnknownRefused: c.unknownRefused.Load(),
-		SocketDropped: s.socketDrops(), Late: c.late.Load(), Recursion: s.recursor.Stats(),
+		SocketDropped: s.sumOfSockets((*udp.Socket).Drops), Unsent: s.sumOfSockets((*udp.Socket).Unsent),
+		Late: c.late.Load(), Recursion: s.recursor.Stats(),
 	}
 	for i := range st.Rcodes {
 		st.Rcodes[i] = c.rcodes[i].Load()
@@ -79,15 +82,15 @@ func (s *Server) Stats() Stats {
 	return st
 }
 
-// socketDrops returns how many datagrams the kernel has dropped at the UDP sockets.
-func (s *Server) socketDrops() (n uint64) {
+// sumOfSockets adds up a count of all UDP sockets.
+func (s *Server) sumOfSockets(count func(*udp.Socket) uint64) (n uint64) {
 	listeners := s.count.listeners.Load()
 	if listeners == nil {
 		return 0
 	}
 	for _, l := range *listeners {
 		for _, c := range l.udp {
-			n += c.Drops()
+			n += count(c)
 		}
 	}
 	return n
@@ -172,6 +175,7 @@ func (s *Server) publish(r *metrics.Registry) {
 		r.Counter(metrics.DNSStale).Reach(st.Stale)
 		r.Counter(metrics.DNSDropped).Reach(st.Dropped)
 		r.Counter(metrics.DNSSocketDropped).Reach(st.SocketDropped)
+		r.Counter(metrics.DNSSendFailed).Reach(st.Unsent)
 		r.Counter(metrics.DNSLate).Reach(st.Late)
 		r.Counter(metrics.DNSTruncated).Reach(st.Truncated)
 		r.Counter(metrics.DNSLimited).Reach(st.Limited)

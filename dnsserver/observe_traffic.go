@@ -6,13 +6,17 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/dnsserver/observe"
+	"consul.internal/dnsserver/udp"
 )
 
 // sample returns a snapshot of the reply counters for the traffic history. Queries update these counters anyway, so the history
 // adds no per-query cost.
 func (s *Server) sample() observe.Sample {
 	out := observe.Sample{At: time.Now()}
-	out.Overload = observe.Overload{Late: s.count.late.Load(), SocketDropped: s.socketDrops(), QueueDropped: s.count.dropped.Load()}
+	out.Overload = observe.Overload{
+		Late: s.count.late.Load(), QueueDropped: s.count.dropped.Load(),
+		SocketDropped: s.sumOfSockets((*udp.Socket).Drops), Unsent: s.sumOfSockets((*udp.Socket).Unsent),
+	}
 	out.Stale = s.count.stale.Load()
 	for code := range s.count.rcodes {
 		n := s.count.rcodes[code].Load()

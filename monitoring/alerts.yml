@@ -245,11 +245,11 @@ groups:
           summary: "{{ $labels.instance }} leaves {{ $value | humanize }} DNS questions a second without a whole answer"
           description: "More questions than it takes, or too many of one network: see dns_config and consul_dns_top_questions."
       - alert: ConsulDNSQueriesLost
-        expr: increase(consul_dns_socket_dropped[5m]) + increase(consul_dns_dropped[5m]) >= 10
+        expr: increase(consul_dns_socket_dropped[5m]) + increase(consul_dns_dropped[5m]) >= 10 or increase(consul_dns_send_failed[5m]) >= 10
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has lost {{ $value | humanize }} DNS queries in 5 minutes"
-          description: "Its socket or the queue of its slow path was full. Run on that machine: consul status"
+          description: "Its socket or the queue of its slow path was full, or replies could not be sent. Run on that machine: consul status"
   - name: consul-agents
     rules:
       - alert: ConsulRequestsWait

@@ -14,10 +14,13 @@ type Overload struct {
 	Late          uint64 // answered after a wait of more than LateAfter
 	SocketDropped uint64 // dropped by the kernel
 	QueueDropped  uint64 // dropped from the queue of the slow path
+	Unsent        uint64 // answered, but the reply could not be sent
 }
 
 func (o Overload) since(earlier Overload) Overload {
-	return Overload{o.Late - earlier.Late, o.SocketDropped - earlier.SocketDropped, o.QueueDropped - earlier.QueueDropped}
+	return Overload{
+		o.Late - earlier.Late, o.SocketDropped - earlier.SocketDropped, o.QueueDropped - earlier.QueueDropped, o.Unsent - earlier.Unsent,
+	}
 }
 
 // An overload is reported for overloadMemory, if it has hit at least fewQueries. It is a fault only while it lasts: faultSteps of
@@ -53,6 +56,8 @@ func (t Traffic) Conditions() (l condition.List) {
 		"the kernel dropped %d DNS queries, because this agent did not read its socket in time")
 	report(condition.DNSQueueFull, func(o Overload) uint64 { return o.QueueDropped },
 		"this agent dropped %d DNS queries, because more of them needed the slow path than it could answer")
+	report(condition.DNSSendFails, func(o Overload) uint64 { return o.Unsent },
+		"this agent could not send %d DNS replies, because its send buffer was full or the kernel refused them")
 	return l
 }
 

@@ -20,7 +20,8 @@ func TestOverloadConditions(t *testing.T) {
 	}{
 		{"no step yet", true, nil, ""},
 		{"quiet", false, repeat(Overload{}, 50), ""},
-		{"a few queries", false, []Overload{{3, 3, 3}, {3, 3, 3}}, ""},
+		{"a few queries", false, []Overload{{3, 3, 3, 3}, {3, 3, 3, 3}}, ""},
+		{"replies that cannot leave", false, []Overload{{Unsent: 50}}, "dns-send-fails:note "},
 		{"one stall", false, stall, "dns-late:note dns-socket-full:note "},
 		{"four minutes later", false, slices.Concat(stall, repeat(Overload{}, 24)), "dns-late:note dns-socket-full:note "},
 		{"five minutes later", false, slices.Concat(stall, repeat(Overload{}, 30)), ""},
@@ -37,6 +38,7 @@ func TestOverloadConditions(t *testing.T) {
 			s.Replies += 10_000
 			s.Overload.Late += o.Late
 			s.Overload.SocketDropped += o.SocketDropped
+			s.Overload.Unsent += o.Unsent
 			s.Overload.QueueDropped += o.QueueDropped
 			traffic = append(traffic, s)
 		}

@@ -30,7 +30,8 @@ type Batch struct {
 	errno  syscall.Errno
 
 	// Method values, allocated once.
-	receiving, sending func(fd uintptr) bool
+	receiving func(fd uintptr) bool
+	sending   func(fd uintptr)
 }
 
 // message mirrors the kernel's struct mmsghdr.
@@ -42,7 +43,7 @@ type message struct {
 // NewBatch allocates the buffers for batched reads and writes on s.
 func NewBatch(s *Socket) *Batch {
 	b := &Batch{s: s, arrivals: newArrivals()}
-	b.receiving, b.sending = b.receive, b.send
+	b.receiving, b.sending = b.receive, func(fd uintptr) { s.write(fd, b.send) }
 	mem := make([]byte, BatchSize*Buffer)
 	for i := range BatchSize {
 		b.bufs[i] = mem[i*Buffer : (i+1)*Buffer]
@@ -170,7 +171,7 @@ func (b *Batch) Reply(i, n int) {
 	b.ready++
 }
 
-// Flush sends the replies. Errors are ignored: the clients retry.
+// Flush sends the replies. Failures are only counted: the clients retry.
 func (b *Batch) Flush() {
 	switch {
 	case b.ready == 0:
@@ -178,7 +179,9 @@ func (b *Batch) Flush() {
 		_ = b.s.Write(b.bufs[0][:b.iovs[0].Len], &b.peers[0].local, b.From(0))
 	default:
 		b.sent = 0
-		b.s.write(b.sending)
+		if b.s.control(b.sending); b.sent < b.ready {
+			b.s.unsent.Add(uint64(b.ready - b.sent))
+		}
 	}
 	b.ready = 0
 }
@@ -196,6 +199,7 @@ func (b *Batch) send(fd uintptr) (done bool) {
 		case syscall.EINTR:
 		default:
 			b.sent++ // skip a reply that cannot be sent
+			b.s.unsent.Add(1)
 		}
 	}
 	return true

@@ -36,7 +36,8 @@ type Socket struct {
 	base     time.Time
 	deadline atomic.Int64 // read deadline in nanoseconds since base; 0 means none
 
-	drops drops
+	drops  drops
+	unsent atomic.Uint64
 
 	// Scratch arguments for ppoll, used only by the goroutine running the Batch.
 	fds     [2]unix.PollFd
@@ -154,17 +155,24 @@ func (s *Socket) wakeUp() {
 	_, _ = unix.Write(s.wake, one[:]) // fails only if the counter is at its maximum
 }
 
-// Write sends a reply from the given local address.
-func (s *Socket) Write(reply []byte, from *LocalAddr, to netip.AddrPort) error {
-	if s.c != nil {
-		_, _, err := s.c.WriteMsgUDPAddrPort(reply, from.control[:from.n], to)
-		return err
+// Write sends a reply from the given local address. It does not wait for space in the send buffer; the client will retry.
+func (s *Socket) Write(reply []byte, from *LocalAddr, to netip.AddrPort) (err error) {
+	if s.isAdapted() {
+		_, _, err = s.c.WriteMsgUDPAddrPort(reply, from.control[:from.n], to)
+	} else {
+		err = net.ErrClosed
+		s.control(func(fd uintptr) { err = s.sendTo(int(fd), reply, from, to) })
 	}
-	s.fdMu.RLock()
-	defer s.fdMu.RUnlock()
-	if s.closed.Load() {
-		return net.ErrClosed
+	if err != nil {
+		s.unsent.Add(1)
 	}
+	return err
+}
+
+// Unsent returns how many replies could not be sent, usually because the send buffer was full.
+func (s *Socket) Unsent() uint64 { return s.unsent.Load() }
+
+func (s *Socket) sendTo(fd int, reply []byte, from *LocalAddr, to netip.AddrPort) error {
 	var name unix.Sockaddr
 	if s.v6 {
 		zone, _ := strconv.ParseUint(to.Addr().Zone(), 10, 32) // 0 if there is none
@@ -173,9 +181,9 @@ func (s *Socket) Write(reply []byte, from *LocalAddr, to netip.AddrPort) error {
 		name = &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().Unmap().As4()}
 	}
 	for {
-		_, err := unix.SendmsgN(s.fd, reply, from.control[:from.n], name, unix.MSG_DONTWAIT)
+		_, err := unix.SendmsgN(fd, reply, from.control[:from.n], name, unix.MSG_DONTWAIT)
 		if !errors.Is(err, unix.EINTR) {
-			return err // includes a full send buffer; the client will retry
+			return err
 		}
 	}
 }
@@ -226,17 +234,11 @@ func (s *Socket) wait() error {
 // buffer fills and new queries are lost.
 const sendTimeout = 10 * time.Millisecond
 
-// write calls send until it returns true. An unpolled socket gives up if the send buffer stays
-// full for sendTimeout.
-func (s *Socket) write(send func(fd uintptr) bool) {
-	if s.raw != nil {
-		_ = s.raw.Write(send) // errors are ignored: the clients retry
-		return
-	}
-	s.fdMu.RLock()
-	defer s.fdMu.RUnlock()
-	for !s.closed.Load() && !send(uintptr(s.fd)) {
-		s.fds[0] = unix.PollFd{Fd: int32(s.fd), Events: unix.POLLOUT}
+// write calls send until it returns true, and gives up if the send buffer stays full for sendTimeout. The runtime's poller would
+// wait without an end.
+func (s *Socket) write(fd uintptr, send func(fd uintptr) bool) {
+	for !s.closed.Load() && !send(fd) {
+		s.fds[0] = unix.PollFd{Fd: int32(fd), Events: unix.POLLOUT}
 		s.timeout = unix.NsecToTimespec(int64(sendTimeout))
 		if n, err := unix.Ppoll(s.fds[:1], &s.timeout, nil); n == 0 && !errors.Is(err, unix.EINTR) {
 			return

@@ -6,24 +6,34 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
 // Socket is the portable fallback implementation, a thin wrapper around net.UDPConn.
-type Socket struct{ c datagramConn }
+type Socket struct {
+	c      datagramConn
+	unsent atomic.Uint64
+}
 
 // LocalAddr is empty: the system chooses the source address of replies.
 type LocalAddr struct{}
 
 // NewSocket returns a Socket for a bound connection.
-func NewSocket(c *net.UDPConn, _ bool) (*Socket, error) { return &Socket{c}, nil }
+func NewSocket(c *net.UDPConn, _ bool) (*Socket, error) { return &Socket{c: c}, nil }
 
 // Write sends reply to the given address. The local address is ignored on this platform.
 func (s *Socket) Write(reply []byte, _ *LocalAddr, to netip.AddrPort) error {
 	_, _, err := s.c.WriteMsgUDPAddrPort(reply, nil, to)
+	if err != nil {
+		s.unsent.Add(1)
+	}
 	return err
 }
+
+// Unsent returns how many replies could not be sent.
+func (s *Socket) Unsent() uint64 { return s.unsent.Load() }
 
 // SetReadDeadline sets the time at which Read returns os.ErrDeadlineExceeded.
 func (s *Socket) SetReadDeadline(t time.Time) error { return s.c.SetReadDeadline(t) }

@@ -99,6 +99,7 @@ var definitions = append(replications(), []Definition{
 	{DNSSecondaryChecks, "counter", "checks", "outcome",
 		"Checks of secondary zones that this server has made as the leader, by outcome: unchanged, incremental, full, held or failed."},
 	{DNSSecondaryZones, "gauge", "zones", "datacenter,state", "Secondary zones by their state: ok, failing, held, expired or empty."},
+	{DNSSendFailed, "counter", "replies", "", "DNS replies over UDP that could not be sent, usually because the send buffer was full."},
 	{DNSSocketDropped, "counter", "queries", "",
 		"DNS messages that the kernel dropped, usually because a UDP socket was full. Only Linux counts them."},
 	{DNSStale, "counter", "replies", "", "DNS replies from stale data."},

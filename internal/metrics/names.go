@@ -50,6 +50,7 @@ const (
 	DNSRecursorLimited   = "dns.recursor_limited"
 	DNSRecursorQuery     = "dns.recursor_query"
 	DNSResponses         = "dns.responses"
+	DNSSendFailed        = "dns.send_failed"
 	DNSSocketDropped     = "dns.socket_dropped"
 	DNSStale             = "dns.stale_queries"
 	DNSSteered           = "dns.steered"

@@ -6,7 +6,7 @@ func dnsGroup() Group {
 	return Group{"DNS", []Problem{
 		DNSDown, DNSStale, DNSOff, NoFullCopy, UpstreamDown, ServerUpstreamDown, UpstreamRefuses, UpstreamIsSelf, ZoneDeleted,
 		AliasWithoutTarget, ZoneUnanswered, RecordRejected, RecordSetLarge, SecondaryZoneOutdated, SecondaryZoneIncomplete,
-		DelegationUncopied, UpstreamValidationMixed, ZoneUnsigned, DNSLate, DNSSocketFull, DNSQueueFull,
+		DelegationUncopied, UpstreamValidationMixed, ZoneUnsigned, DNSLate, DNSSocketFull, DNSQueueFull, DNSSendFails,
 	}}
 }
 
@@ -38,6 +38,12 @@ var (
 		Meaning: "The agent has dropped DNS queries for the slow path in the last 5 minutes. It is a note unless it goes on.",
 		Remedy: do(`stop the client that floods the agent, or give the agent more CPU; "%s" lists the names`,
 			cmd{"consul", "explain", "-top=20"}),
+	}
+	DNSSendFails = Problem{
+		Code: "dns-send-fails", Topic: "dns", Severity: Degraded,
+		Meaning: "The agent could not send DNS replies over UDP in the last 5 minutes. It is a note unless it goes on.",
+		Remedy: do("look for unreachable routers or clients with `ip neigh`, and for a firewall; " +
+			"raise the sysctl net.core.wmem_max to at least 4194304 and restart the agent"),
 	}
 	DNSOff = Problem{
 		Code: "dns-off", Topic: "dns", Severity: Advice,
