@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -32,6 +33,9 @@ const (
 	// Concurrent scripts are limited to a sixteenth of the open file limit, clamped to these bounds. Each script needs up to four
 	// descriptors, a thread and its processes. The upper bound stays below the systemd unit's TasksMax.
 	scriptParts, leastScripts, mostScripts = 16, 128, 512
+	filesPerScript                         = 4
+	// reservedFiles is what checks leave to the agent's listeners, connections and files, even below the lower bounds.
+	reservedFiles = 128
 )
 
 // Config configures a Runner. The zero value is usable.
@@ -54,13 +58,18 @@ func (c Config) withDefaults() Config {
 	if c.OutputMaxSize == 0 {
 		c.OutputMaxSize = DefaultOutputMaxSize
 	}
-	if c.MaxProbes == 0 {
-		c.MaxProbes = max(leastProbes, connlimit.FileShare(probeParts, mostProbes))
-	}
-	if c.MaxScripts == 0 {
-		c.MaxScripts = max(leastScripts, connlimit.FileShare(scriptParts, mostScripts))
-	}
+	probes, scripts := concurrentRuns(connlimit.OpenFiles())
+	c.MaxProbes, c.MaxScripts = cmp.Or(c.MaxProbes, probes), cmp.Or(c.MaxScripts, scripts)
 	return c
+}
+
+// concurrentRuns returns how many checks may run at once under a limit on open files. Probes and scripts each get at most half of
+// the files that are not reserved.
+func concurrentRuns(files int) (probes, scripts int) {
+	half := (files - min(reservedFiles, files/2)) / 2
+	probes = min(max(files/probeParts, leastProbes), mostProbes, half)
+	scripts = min(max(files/scriptParts, leastScripts), mostScripts, half/filesPerScript)
+	return max(probes, 1), max(scripts, 1)
 }
 
 // Sink receives the results of checks. id is the one passed to Runner.Add. Its methods

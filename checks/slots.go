@@ -85,7 +85,8 @@ func (c *check) probeOnce(quick bool) (status catalog.Status, output string, fin
 
 func (r *Runner) warnFull(c *check) {
 	if c.slots.warning.Allow(fullWarningInterval) {
-		r.deps.Logger.Warn("Too many checks are slow or hanging, so slow checks wait for each other; repair them or shorten their timeout",
+		r.deps.Logger.Warn("Too many checks are slow or hanging, so slow checks wait for each other; "+
+			"repair them, shorten their timeout, or raise the limit on open files (LimitNOFILE) to 65536",
 			zap.String("check", c.id), zap.Int("running", cap(c.slots.general)))
 	}
 }

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"net"
-	"net/netip"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -37,13 +36,25 @@ const (
 // lingeringConns counts refused connections that are still open.
 type lingeringConns struct{ count atomic.Int64 }
 
+// totalReached describes the limit on the connections of all clients.
+func totalReached(limit int) string {
+	text := "all clients together have reached the agent's limit of " + strconv.Itoa(limit) + " HTTP connections"
+	if limit < maxConns {
+		return text + ", a quarter of its open files; raise LimitNOFILE"
+	}
+	return text + "; spread the clients over more agents"
+}
+
 // refuse sends a 429 response on a connection that exceeds a limit, then closes it. The response
 // is plaintext, so TLS clients cannot read it.
-func (s *Server) refuse(c net.Conn, from netip.Addr) {
+func (s *Server) refuse(c net.Conn, r connlimit.Refusal) {
+	text, cause := tooManyConns, "its client has reached limits.http_max_conns_per_client; close idle connections or raise that limit"
+	if r.Total {
+		cause = totalReached(r.Limit)
+		text = "Too many concurrent connections: " + cause + "\n"
+	}
 	if s.refusalLog.Allow(refusalLogInterval) {
-		s.log.Warn("refused an HTTP connection, because its client has reached limits.http_max_conns_per_client, "+
-			"or all clients together the agent's limit of open files; close idle connections or raise these limits",
-			zap.Stringer("from", from))
+		s.log.Warn("refused an HTTP connection, because "+cause, zap.Stringer("from", r.From), zap.Int("limit", r.Limit))
 	}
 	if s.lingering.count.Add(1) > maxLingering {
 		s.lingering.count.Add(-1)
@@ -53,7 +64,7 @@ func (s *Server) refuse(c net.Conn, from netip.Addr) {
 	// The response fits into the socket's buffer. Errors mean that the client has disconnected.
 	_ = c.SetWriteDeadline(time.Now().Add(lingerTime))
 	_, _ = c.Write([]byte("HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length: " +
-		strconv.Itoa(len(tooManyConns)) + "\r\n\r\n" + tooManyConns))
+		strconv.Itoa(len(text)) + "\r\n\r\n" + text))
 	if t, ok := c.(*net.TCPConn); ok {
 		_ = t.CloseWrite()
 	}

@@ -11,8 +11,11 @@ import (
 	"net/netip"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"consul.internal/internal/connlimit"
 	"consul.internal/rpc"
 )
 
@@ -259,3 +262,24 @@ func TestSource(t *testing.T) {
 		t.Errorf("%d from %v", status, got)
 	}
 }
+
+func TestTotalOfConnsBlamesNoClient(t *testing.T) {
+	s := newTestServer(t, &fakeCaller{}, nil)
+	near, far := net.Pipe()
+	defer far.Close()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.refuse(lateConn{near}, connlimit.Refusal{Total: true, Limit: 64}) })
+	r, err := http.ReadResponse(bufio.NewReader(far), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b, _ := io.ReadAll(r.Body); !strings.Contains(string(b), "limit of 64 HTTP connections") || !strings.Contains(string(b), "LimitNOFILE") {
+		t.Errorf("the refusal is %q, want the total limit and its remedy", b)
+	}
+}
+
+// lateConn ignores write deadlines, because a pipe has no buffer.
+type lateConn struct{ net.Conn }
+
+func (lateConn) SetWriteDeadline(time.Time) error { return nil }

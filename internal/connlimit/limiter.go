@@ -42,9 +42,16 @@ const (
 	looked = 32
 )
 
+// Refusal says which limit a connection exceeds.
+type Refusal struct {
+	From  netip.Addr
+	Total bool // it is Limits.Total, so the client need not be at fault; otherwise it is Limits.PerAddress
+	Limit int
+}
+
 // Limiter enforces one set of limits across one or more listeners.
 type Limiter struct {
-	refused func(net.Conn, netip.Addr)
+	refused func(net.Conn, Refusal)
 	held    atomic.Int64 // bytes read by idle connections
 	bytes   atomic.Int64 // limits.WaitingBytes
 
@@ -58,9 +65,9 @@ type Limiter struct {
 
 // New returns a Limiter that passes each over-limit connection to the refused callback, which
 // must close it and must not block. If refused is nil, the connection is closed without a reply.
-func New(limits Limits, refused func(net.Conn, netip.Addr)) *Limiter {
+func New(limits Limits, refused func(net.Conn, Refusal)) *Limiter {
 	if refused == nil {
-		refused = func(c net.Conn, _ netip.Addr) { _ = c.Close() } // the peer needs no reply
+		refused = func(c net.Conn, _ Refusal) { _ = c.Close() } // the peer needs no reply
 	}
 	d := &Limiter{refused: refused, byAddr: map[netip.Addr]int{}, waits: map[netip.Addr]int{}}
 	d.SetLimits(limits)
@@ -81,10 +88,10 @@ func (d *Limiter) Listen(l net.Listener) net.Listener { return &listener{Listene
 // Limit wraps l with a dedicated Limiter. A connection that exceeds a limit is closed
 // immediately and its address is passed to the refused callback, if non-nil.
 func Limit(l net.Listener, limits Limits, refused func(addr netip.Addr)) net.Listener {
-	return New(limits, func(c net.Conn, a netip.Addr) {
+	return New(limits, func(c net.Conn, r Refusal) {
 		_ = c.Close() // the peer needs no reply
 		if refused != nil {
-			refused(a)
+			refused(r.From)
 		}
 	}).Listen(l)
 }
@@ -121,12 +128,13 @@ func (d *Limiter) enter(raw net.Conn) *Conn {
 	d.mu.Lock()
 	l := d.limits
 	ok := !c.addr.IsValid() || l.PerAddress <= 0 || d.byAddr[c.addr] < l.PerAddress
+	refusal := Refusal{From: c.addr, Limit: l.PerAddress}
 	var gone *Conn
 	if ok && l.Total > 0 && d.total >= l.Total {
 		if gone = d.yielding(c.addr); gone != nil {
 			d.leave(gone)
 		} else {
-			ok = false
+			ok, refusal.Total, refusal.Limit = false, true, l.Total
 		}
 	}
 	if ok {
@@ -139,7 +147,7 @@ func (d *Limiter) enter(raw net.Conn) *Conn {
 		_ = gone.Conn.Close() // the goroutine serving the evicted connection sees an error
 	}
 	if !ok {
-		d.refused(raw, c.addr)
+		d.refused(raw, refusal)
 		return nil
 	}
 	c.reads.Store(true)

@@ -84,8 +84,10 @@ func (l pipeListener) Accept() (net.Conn, error) {
 // idle longest, and never a busy one.
 func TestReplace(t *testing.T) {
 	refusals := 0
-	d := connlimit.New(connlimit.Limits{Total: 2, Replace: true}, func(c net.Conn, _ netip.Addr) {
-		refusals++
+	d := connlimit.New(connlimit.Limits{Total: 2, Replace: true}, func(c net.Conn, r connlimit.Refusal) {
+		if refusals++; !r.Total || r.Limit != 2 {
+			t.Errorf("the refusal is %+v, want one for the total of 2", r)
+		}
 		_ = c.Close()
 	})
 	in := pipeListener{conns: make(chan net.Conn, 1)}
@@ -187,7 +189,7 @@ func (c from) RemoteAddr() net.Addr { return c.addr }
 func TestReplaceFairly(t *testing.T) {
 	const total, few = 40, 8
 	refused, let := make(chan net.Conn), make(chan net.Conn)
-	d := connlimit.New(connlimit.Limits{Total: total, Replace: true}, func(c net.Conn, _ netip.Addr) { refused <- c })
+	d := connlimit.New(connlimit.Limits{Total: total, Replace: true}, func(c net.Conn, _ connlimit.Refusal) { refused <- c })
 	in := pipeListener{conns: make(chan net.Conn)}
 	l := d.Listen(in)
 	var wg sync.WaitGroup

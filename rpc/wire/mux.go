@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -88,11 +87,14 @@ func New(cfg Config, deps Deps) (*Mux, error) {
 	m.log = deps.Logger.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(c, logPeriod, logLimit, 0)
 	}))
-	m.limiter = connlimit.New(m.limits(cfg.ConnsPerAddress), func(c net.Conn, a netip.Addr) {
+	m.limiter = connlimit.New(m.limits(cfg.ConnsPerAddress), func(c net.Conn, r connlimit.Refusal) {
 		_ = c.Close() // best effort: the connection is being refused
 		m.stats.limited.Add(1)
-		m.log.Warn("Connection refused: too many connections from this address (limits.rpc_max_conns_per_client) or in total "+
-			"(LimitNOFILE; see docs/reference/ports-and-sizing.md)", zap.Stringer("from", a))
+		text := "Connection refused: too many connections from this address (limits.rpc_max_conns_per_client)"
+		if r.Total {
+			text = "Connection refused: too many connections in total (LimitNOFILE; see docs/reference/ports-and-sizing.md)"
+		}
+		m.log.Warn(text, zap.Stringer("from", r.From), zap.Int("limit", r.Limit))
 	})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	m.calls, m.names, m.paths = newListener(m), newListener(m), newListener(m)
