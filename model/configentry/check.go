@@ -41,9 +41,13 @@ func Check(s Set, kind, name string) error {
 	default:
 		return nil
 	}
+	affected := s
+	if kind != KindProxyDefaults {
+		affected = reaching(s, name)
+	}
 	seen := map[string]bool{}
 	for _, k := range []string{KindServiceRouter, KindServiceSplitter, KindServiceResolver} {
-		for e := range s.List(k) {
+		for e := range affected.List(k) {
 			if seen[e.Name] {
 				continue
 			}

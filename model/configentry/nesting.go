@@ -154,7 +154,7 @@ func newOverreach(after overlaySet, mesh bool) *overreach {
 		(!after.entry.leadsOn() && !before.Get(after.kind, after.name).leadsOn() && !before.Get(KindServiceResolver, after.name).leadsOn()) {
 		return nil
 	}
-	for _, service := range append([]string{after.name}, leading(before)...) {
+	for _, service := range append([]string{after.name}, leading(reaching(before, after.name))...) {
 		if o := overreachOf(after, service, mesh); o != nil && overreachOf(before, service, mesh) == nil {
 			return o
 		}

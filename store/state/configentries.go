@@ -16,6 +16,7 @@ const (
 	tableConfig = "config-entries"
 	keyConfig   = "config-entries"  // any config entry
 	keyKind     = "config-entries/" // any entry of one kind; the kind is appended
+	byReferred  = "referred"
 )
 
 func configTable() table {
@@ -24,9 +25,29 @@ func configTable() table {
 		record:   func() any { return new(configentry.Entry) },
 		schema: &memdb.TableSchema{Name: tableConfig, Indexes: indexSchemas(
 			newIndex(primary, true, func(e *configentry.Entry) (string, bool) { return configKey(e.Kind, e.Name), true }),
+			&memdb.IndexSchema{Name: byReferred, AllowMissing: true, Indexer: referredIndexer{}},
 		)},
 	}
 }
+
+// referredIndexer lists an entry under each service that it routes, splits or redirects to.
+type referredIndexer struct{}
+
+func (referredIndexer) FromObject(o any) (bool, [][]byte, error) {
+	var keys [][]byte
+	if e, ok := o.(*configentry.Entry); ok {
+		for _, service := range e.Refers() {
+			keys = append(keys, []byte(joinKey(service)))
+		}
+	}
+	return len(keys) > 0, keys, nil
+}
+
+func (referredIndexer) FromArgs(args ...any) ([]byte, error) {
+	return indexer[string]{}.FromArgs(args...)
+}
+
+func (x referredIndexer) PrefixFromArgs(args ...any) ([]byte, error) { return x.FromArgs(args...) }
 
 func configKey(kind, name string) string { return joinKey(kind) + nameKey(name) }
 
@@ -69,6 +90,10 @@ func (c currentEntries) Get(kind, name string) *configentry.Entry {
 func (c currentEntries) List(kind string) iter.Seq[*configentry.Entry] {
 	_, all := c.r.List(nil, kind)
 	return slices.Values(all)
+}
+
+func (c currentEntries) Referrers(service string) iter.Seq[*configentry.Entry] {
+	return withPrefix[*configentry.Entry](c.r.s.read(nil), tableConfig, byReferred, joinKey(service))
 }
 
 // HasPolicies reports whether there is a traffic policy, or a config entry with Active set. Release 0.2.0 can read neither.
@@ -182,7 +207,7 @@ func (t ConfigWriter) changed(kind, name string, copied bool) error {
 // Set returns the entries as the transaction has left them so far.
 func (t ConfigWriter) Set() configentry.Set { return configSet{t} }
 
-// configSet reads the entries within a transaction. It implements configentry.Set.
+// configSet reads the entries within a transaction. It implements configentry.IndexedSet.
 type configSet struct{ t ConfigWriter }
 
 func (s configSet) Get(kind, name string) *configentry.Entry {
@@ -192,4 +217,8 @@ func (s configSet) Get(kind, name string) *configentry.Entry {
 
 func (s configSet) List(kind string) iter.Seq[*configentry.Entry] {
 	return withPrefix[*configentry.Entry](s.t.reader(tableConfig), tableConfig, primary, joinKey(kind))
+}
+
+func (s configSet) Referrers(service string) iter.Seq[*configentry.Entry] {
+	return withPrefix[*configentry.Entry](s.t.reader(tableConfig), tableConfig, byReferred, joinKey(service))
 }
