@@ -15,10 +15,11 @@ import (
 // locator resolves the address keys of a configuration.
 type locator struct {
 	*findings
-	f    *file
-	host Host
-	all  []Interface // read on first use
-	only string      // if set, pick considers only the addresses of this interface
+	f       *file
+	host    Host
+	all     []Interface        // read on first use
+	holders map[netip.Addr]int // the place in all of the interface that has an address
+	only    string             // if set, pick considers only the addresses of this interface
 
 	last, chosen chosenAddrs // of the last run, and of this one; see keep
 	missing      netip.Addr  // see Addresses.Missing
@@ -39,6 +40,23 @@ func (r *locator) interfaces() []Interface {
 		r.all = append([]Interface{}, all...)
 	}
 	return r.all
+}
+
+// holder is like the function of that name, for loops over addresses.
+func (r *locator) holder(a netip.Addr) (_ Interface, found bool) {
+	all := r.interfaces()
+	if r.holders == nil {
+		r.holders = map[netip.Addr]int{}
+		for at, i := range slices.Backward(all) {
+			for _, a := range i.Addrs {
+				r.holders[a] = at
+			}
+		}
+	}
+	if at, found := r.holders[a.WithZone("")]; found {
+		return all[at], true
+	}
+	return Interface{}, false
 }
 
 // local returns this machine's addresses, excluding link-local ones, which require a zone.
@@ -161,8 +179,9 @@ func (r *locator) evaluate(key, text string) netip.Addr {
 func (r *locator) identifying(fields []string) []string {
 	return slices.DeleteFunc(slices.Clone(fields), func(field string) bool {
 		a, _ := parseAddr(field) // evaluate reports an error
-		stable := Lasting(r.interfaces(), a)
-		return IsOurs(r.interfaces(), a) || (stable != a && slices.Contains(fields, stable.String()))
+		i, _ := r.holder(a)
+		stable := i.lasting(a)
+		return i.isOurs() || (stable != a && slices.Contains(fields, stable.String()))
 	})
 }
 
@@ -199,10 +218,8 @@ func (r *locator) exists(key string, a netip.Addr) {
 	if !a.IsValid() || a.IsUnspecified() || a.IsLoopback() || a.IsLinkLocalUnicast() {
 		return
 	}
-	for _, n := range r.local() {
-		if n.addr == a.WithZone("") {
-			return
-		}
+	if _, found := r.holder(a); found && !a.IsMulticast() {
+		return
 	}
 	r.network(key, "%s: no network interface on this machine has the address %s; it has %s", key, a, choices(r.local()))
 }

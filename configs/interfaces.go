@@ -63,14 +63,25 @@ const sameSubnet = 2
 
 // closest returns the best replacement for former among the candidates. An earlier candidate wins a tie.
 func (i Interface) closest(candidates []netip.Addr, former netip.Addr) netip.Addr {
-	return slices.MaxFunc(candidates, func(a, b netip.Addr) int { return i.closeness(a, former) - i.closeness(b, former) })
+	subnets := map[netip.Addr][]netip.Prefix{}
+	for _, subnet := range i.Subnets {
+		subnets[subnet.Addr()] = append(subnets[subnet.Addr()], subnet)
+	}
+	rate := func(a netip.Addr) int { return Interface{Subnets: subnets[a]}.closeness(a, former) }
+	return slices.MaxFunc(candidates, func(a, b netip.Addr) int { return rate(a) - rate(b) })
 }
 
 // Lasting returns the corresponding stable address if a is a temporary address. Otherwise it returns a.
 func Lasting(all []Interface, a netip.Addr) netip.Addr {
-	i := holder(all, a)
+	return holder(all, a).lasting(a)
+}
+
+func (i Interface) lasting(a netip.Addr) netip.Addr {
+	if !slices.Contains(i.Temporary, a) {
+		return a
+	}
 	stable := slices.DeleteFunc(i.Stable(), netip.Addr.Is4)
-	if !slices.Contains(i.Temporary, a) || len(stable) == 0 {
+	if len(stable) == 0 {
 		return a
 	}
 	return i.closest(stable, a)
@@ -100,17 +111,17 @@ func interfaces() ([]Interface, error) {
 	if err != nil {
 		return nil, err
 	}
+	subnets, err := subnetsByInterface(all)
+	if err != nil {
+		return nil, err
+	}
 	temporary, routed, bridges := temporaryAddrs(), defaultRouteInterfaces(), guestBridges()
 	var out []Interface
 	for _, i := range all {
 		if i.Flags&net.FlagUp == 0 {
 			continue
 		}
-		addrs, err := i.Addrs()
-		if err != nil {
-			continue // the interface may be gone
-		}
-		found := Interface{Name: i.Name, Subnets: subnetsOf(addrs), DefaultRoute: routed[i.Name], GuestBridge: bridges[i.Index]}
+		found := Interface{Name: i.Name, Subnets: subnets[i.Index], DefaultRoute: routed[i.Name], GuestBridge: bridges[i.Index]}
 		for _, subnet := range found.Subnets {
 			found.Addrs = append(found.Addrs, subnet.Addr())
 			if temporary[subnet.Addr()] {

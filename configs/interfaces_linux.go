@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"io"
 	"iter"
+	"net"
 	"net/netip"
 	"os"
 	"strconv"
@@ -17,7 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file reads what package net does not report. If a source cannot be read, its result is empty.
+// This file reads what package net does not report. If a source cannot be read, its result is empty,
+// unless the function returns an error.
 
 // maxTable limits how much of a table in /proc is read, because a router may have a million routes.
 const maxTable = 1 << 20
@@ -63,6 +65,31 @@ func defaultRouteInterfaces() map[string]bool {
 		}
 	}
 	return found
+}
+
+// subnetsByInterface returns the addresses of all interfaces by their index. Interface.Addrs would read all addresses of the machine
+// for each interface.
+func subnetsByInterface([]net.Interface) (map[int][]netip.Prefix, error) {
+	dump, err := syscall.NetlinkRIB(unix.RTM_GETADDR, unix.AF_UNSPEC)
+	if err != nil {
+		return nil, os.NewSyscallError("netlinkrib", err)
+	}
+	messages, err := syscall.ParseNetlinkMessage(dump)
+	found := map[int][]netip.Prefix{}
+	for _, m := range messages {
+		if m.Header.Type != unix.RTM_NEWADDR || len(m.Data) < unix.SizeofIfAddrmsg {
+			continue
+		}
+		bits, index, attributes := int(m.Data[1]), int(binary.NativeEndian.Uint32(m.Data[4:])), m.Data[unix.SizeofIfAddrmsg:]
+		own := attribute(attributes, unix.IFA_LOCAL) // on a point-to-point link, IFA_ADDRESS is the peer's
+		if own == nil {
+			own = attribute(attributes, unix.IFA_ADDRESS)
+		}
+		if a, ok := netip.AddrFromSlice(own); ok {
+			found[index] = append(found[index], netip.PrefixFrom(a, bits))
+		}
+	}
+	return found, err
 }
 
 // guestBridges returns the indexes of the bridges whose only ports are veth and tap devices.
