@@ -37,7 +37,7 @@ func (s *Server) recording(rt edge.Route) edge.Route {
 	}
 	handle := rt.Handle
 	rt.Handle = func(w http.ResponseWriter, r *http.Request) (any, error) {
-		if rt.Path == "/v1/health/state/" && r.URL.Query().Get("filter") == lookups.OnlyNodeChecks {
+		if rt.Path == "/v1/health/state/" && onlyNodes(r.URL.Query().Get("filter")) {
 			return handle(w, r)
 		}
 		name := s.lookedUp(r, lookups.Service, service(r))
@@ -110,4 +110,8 @@ func (s *Server) mayHaveRead(w http.ResponseWriter, r *http.Request, service str
 		return who.Authorizer.Allowed(acl.Service, service, acl.Read)
 	}
 	return w.Header().Get("X-Consul-Results-Filtered-By-Acls") == "" && (edge.Token(r) != "" || s.config().DefaultAllow())
+}
+
+func onlyNodes(filter string) bool {
+	return filter == lookups.OnlyNodeChecks || filter == lookups.OnlyNodeStates
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/model/roster"
 )
 
@@ -74,7 +75,10 @@ type OverviewReply struct {
 }
 
 // NodesRequest asks for all nodes.
-type NodesRequest struct{ ReadOptions }
+type NodesRequest struct {
+	ReadOptions
+	Brief bool `cbor:",omitempty" json:",omitempty"` // the server may leave out all but the names and localities
+}
 
 // NodesReply lists nodes, sorted by name.
 type NodesReply struct {
@@ -83,7 +87,10 @@ type NodesReply struct {
 }
 
 // ServicesRequest asks for the names of all services.
-type ServicesRequest struct{ ReadOptions }
+type ServicesRequest struct {
+	ReadOptions
+	Brief bool `cbor:",omitempty" json:",omitempty"` // the server may leave out the tags
+}
 
 // ServicesReply maps each service name to the union of its instances' tags.
 type ServicesReply struct {
@@ -119,6 +126,14 @@ type NodeRequest struct {
 	Node string
 	// Central merges config entries into registered proxies and gateways.
 	Central bool
+	// Page makes CatalogInventory return a part of the nodes or services. Release 0.8.0 always returns all nodes.
+	Page *InventoryPage `cbor:",omitempty"`
+}
+
+// InventoryPage selects a part of the inventory that is small enough for any agent.
+type InventoryPage struct {
+	After    string // InventoryReply.Next of the previous page
+	Services bool   // return the tallies of services instead of nodes
 }
 
 // NodeReply carries a node and its services, sorted by ID. Node is nil if the node does not exist.
@@ -131,5 +146,7 @@ type NodeReply struct {
 // InventoryReply lists all nodes, or only the requested node, with their services and checks.
 type InventoryReply struct {
 	ReadMeta
-	Nodes []*catalog.Inventory
+	Nodes    []*catalog.Inventory
+	Services []*summary.Tally `cbor:",omitempty"`
+	Next     string           `cbor:",omitempty"` // "" for the last page
 }

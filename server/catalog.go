@@ -151,6 +151,13 @@ func (s *Server) catalogNodes(ctx context.Context, in *rpc.NodesRequest) (*rpc.N
 		out.Nodes = backend.SortByDistance(s.Backend, &in.ReadOptions, nodes, nodeName)
 		return index, err
 	})
+	if in.Brief {
+		brief := make([]*catalog.Node, len(out.Nodes))
+		for i, n := range out.Nodes {
+			brief[i] = &catalog.Node{Name: n.Name, Locality: n.Locality}
+		}
+		out.Nodes = brief
+	}
 	return out, err
 }
 
@@ -177,6 +184,13 @@ func (s *Server) catalogServices(ctx context.Context, in *rpc.ServicesRequest) (
 		out.Services = catalog.TagsByService(instances)
 		return index, nil
 	})
+	if in.Brief {
+		brief := make(map[string][]string, len(out.Services))
+		for name := range out.Services {
+			brief[name] = nil
+		}
+		out.Services = brief
+	}
 	return out, err
 }
 

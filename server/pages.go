@@ -39,7 +39,7 @@ func (s *Server) catalogSummary(ctx context.Context, in *rpc.SummaryRequest) (*r
 		}
 		all := now.Summary()
 		switch in.Query.List { // drop the list that was not requested, so that it needs no permissions
-		case summary.Services, summary.Links:
+		case summary.Services, summary.Links, summary.Outcomes:
 			all.Nodes = nil
 		case summary.Nodes:
 			all.Services = nil
@@ -53,8 +53,10 @@ func (s *Server) catalogSummary(ctx context.Context, in *rpc.SummaryRequest) (*r
 			all.Drains = catalog.ActiveDrains(drains, time.Now())
 		}
 		// The turn begins only here, because Summary waits for other readers.
-		return index, cpu.Run(ctx, cpu.Rows(len(all.Services)+len(all.Nodes), ""), func() {
+		return cpu.Scan(ctx, cpu.Rows(len(all.Services)+len(all.Nodes), ""), func(t *cpu.Turn) (uint64, error) {
+			all.Pace = t.Rows
 			out.Result = readableSummary(all, v).Select(in.Query, since)
+			return index, nil
 		})
 	})
 }

@@ -173,7 +173,7 @@ func (d *draft) warnings(r *http.Request, b *edge.Base, e *dnsserver.Explanation
 		s.Datacenters = out.Datacenters
 	}
 	s.Located = func() (zone, region bool) {
-		out, err := rpc.Call(ctx, b.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: staleRead(r)})
+		out, err := rpc.Call(ctx, b.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: staleRead(r), Brief: true})
 		zoned := slices.ContainsFunc(e.Instances, func(i dnsserver.ExplainedInstance) bool { return i.Zone != "" })
 		if err != nil || out.Filtered || zoned {
 			return true, true

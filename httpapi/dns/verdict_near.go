@@ -98,7 +98,7 @@ func (c *inquiry) namesOf(what acl.Resource, dc string) (names []string, err err
 	opts.Datacenter = dc
 	switch what {
 	case acl.Node:
-		out, err := rpc.Call(ctx, c.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opts})
+		out, err := rpc.Call(ctx, c.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opts, Brief: true})
 		if err != nil {
 			return nil, err
 		}
@@ -114,7 +114,7 @@ func (c *inquiry) namesOf(what acl.Resource, dc string) (names []string, err err
 			names = append(names, catalog.Fold(cmp.Or(q.Name, q.ID)))
 		}
 	default:
-		out, err := rpc.Call(ctx, c.Caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: opts})
+		out, err := rpc.Call(ctx, c.Caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: opts, Brief: true})
 		if err != nil {
 			return nil, err
 		}

@@ -52,5 +52,9 @@ func (r *reportBuilder) readRedirects(ctx context.Context) {
 // run only in other datacenters.
 func (r *reportBuilder) isServed(ctx context.Context, service string) bool {
 	out, err := rpc.Call(ctx, r.Caller, rpc.HealthService, &rpc.ServiceRequest{ReadOptions: r.stale(), Service: service})
-	return err == nil && slices.ContainsFunc(out.Instances, func(i *catalog.Instance) bool { return i.Status() != catalog.Critical })
+	if err != nil {
+		r.unchecked(TopicPolicy, "the redirect of "+service, err)
+		return false
+	}
+	return slices.ContainsFunc(out.Instances, func(i *catalog.Instance) bool { return i.Status() != catalog.Critical })
 }

@@ -11,26 +11,8 @@ import (
 type drainEndData struct {
 	Drain *catalog.Drain
 	Back  string
-	Total drainReturn
-	Rows  []*drainReturn
-	More  int
-}
-
-// drainReturn counts the outcomes for a service's drained instances when their drain ends.
-type drainReturn struct {
-	Service                            string
-	Returning, Unhealthy, StillDrained int
-}
-
-func (r *drainReturn) add(i *catalog.Instance, others []*catalog.Drain) {
-	switch {
-	case i.DrainedBy(others...):
-		r.StillDrained++
-	case slices.ContainsFunc(i.Checks, func(c *catalog.Check) bool { return c.Status == catalog.Critical }):
-		r.Unhealthy++
-	default:
-		r.Returning++
-	}
+	*summary.DrainEnd
+	More int
 }
 
 // drainEnd loads the preview of ending the drain whose ID is in ?end.
@@ -40,29 +22,43 @@ func drainEnd(c *call, pg *page) error {
 	if err != nil {
 		return err
 	}
-	all, err := readLive(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()})
+	r, err := summarizeDrains(c, summary.Query{List: summary.Outcomes, Drain: active[at].ID, Size: servicesPerPage}, c.current(), active)
 	if err != nil {
 		return err
 	}
-	d := &drainEndData{Drain: active[at], Back: c.afterDrain(c.q)}
+	d := &drainEndData{Drain: active[at], Back: c.afterDrain(c.q), DrainEnd: r.DrainEnd, More: r.Matches - len(r.DrainEnd.Rows)}
 	pg.Title, pg.Data = "End the drain of "+d.Drain.Selection()+"?", d
-	others := slices.Concat(active[:at], active[at+1:])
-	for _, service := range summary.Of(all.Nodes).Services {
-		row := &drainReturn{Service: service.Name}
-		covered := service.CoveredBy(d.Drain)
-		for _, i := range covered {
-			row.add(i, others)
-			d.Total.add(i, others)
-		}
-		switch {
-		case len(covered) == 0:
-		case len(d.Rows) < servicesPerPage:
-			d.Rows = append(d.Rows, row)
-		default:
-			d.More++
-		}
-	}
+	pg.Filtered = pg.Filtered || r.filtered
 	return nil
+}
+
+// drainsSummary is the result of summarizeDrains.
+type drainsSummary struct {
+	summary.Result
+	filtered bool // by ACLs
+}
+
+// summarizeDrains asks a server for the list summary.Zones or summary.Outcomes. active lists the datacenter's drains.
+func summarizeDrains(c *call, q summary.Query, opts rpc.ReadOptions, active []*catalog.Drain) (drainsSummary, error) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogSummary, &rpc.SummaryRequest{ReadOptions: opts, Query: q})
+	if err != nil {
+		return drainsSummary{}, err
+	}
+	if known := (q.List == summary.Zones && out.Result.Zones != nil) || (q.List == summary.Outcomes && out.Result.DrainEnd != nil); !known {
+		return summarizeInventory(c, q, active)
+	}
+	return drainsSummary{out.Result, out.Filtered}, nil
+}
+
+// summarizeInventory is summarizeDrains for a server that lacks these lists. Delete this when 0.8.0 is no longer supported.
+func summarizeInventory(c *call, q summary.Query, active []*catalog.Drain) (drainsSummary, error) {
+	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()})
+	if err != nil {
+		return drainsSummary{}, err
+	}
+	all := summary.Of(out.Nodes)
+	all.Drains = active
+	return drainsSummary{all.Select(q, nil), out.Filtered}, nil
 }
 
 // findDrain returns the active drains, and the place of the one with an ID.

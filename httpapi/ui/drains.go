@@ -13,6 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
 
@@ -32,6 +33,7 @@ type drainsSection struct {
 	Drains      []*catalog.Drain
 	More        int
 	Note        string // why the drains are not known
+	ZonesNote   string // why Offers lacks the zones
 	MayWrite    bool
 	Offers      []pair // what can be drained, each with the URL of its preview
 	Other       string // URL of the form for a custom drain
@@ -47,7 +49,9 @@ func drainsOf(c *call, pg *page, dc string) *drainsSection {
 	s := readDrains(there, pg, "", nil)
 	if s.MayWrite {
 		var zones []string
-		if out, err := rpc.Call(ctx, c.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: there.options()}); err == nil {
+		if out, err := rpc.Call(ctx, c.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: there.options(), Brief: true}); err != nil {
+			s.noteZones(err)
+		} else {
 			for _, n := range out.Nodes {
 				zones = append(zones, zoneOf(n.Locality))
 			}
@@ -55,6 +59,11 @@ func drainsOf(c *call, pg *page, dc string) *drainsSection {
 		s.offer(there, zones)
 	}
 	return s
+}
+
+func (s *drainsSection) noteZones(err error) {
+	p, _ := problemOf(err)
+	s.ZonesNote = "The availability zones could not be read: " + shorten(p.Text, outputShort)
 }
 
 // in returns a copy of c that reads from another datacenter.
@@ -199,13 +208,10 @@ func drains(c *call, pg *page) error {
 		return nil
 	}
 	var zones []string
-	if out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()}); err == nil {
-		for _, n := range out.Nodes {
-			zones = append(zones, zoneOf(n.Locality))
-			for _, s := range n.Services {
-				zones = append(zones, zoneOf(s.Locality))
-			}
-		}
+	if r, err := summarizeDrains(c, summary.Query{List: summary.Zones, Size: summary.MaxSize}, c.options(), nil); err != nil {
+		d.Section.noteZones(err)
+	} else {
+		zones = r.Zones.Names
 	}
 	d.Section.offer(c, zones)
 	return nil

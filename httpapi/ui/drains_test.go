@@ -13,6 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
+	"consul.internal/model/catalog/summary"
 	"consul.internal/model/inquiry"
 	"consul.internal/rpc"
 )
@@ -69,6 +70,8 @@ func TestDrainsPage(t *testing.T) {
 		case *rpc.DrainListReply:
 			out.Drains = []*catalog.Drain{{ID: evil, Zone: evil, Reason: evil}}
 			return failure
+		case *rpc.SummaryReply:
+			out.Result.Zones, out.Result.DrainEnd = nil, nil // as in release 0.8.0
 		case *rpc.InventoryReply:
 			out.Nodes = []*catalog.Inventory{{
 				Node:     &catalog.Node{Locality: &catalog.Locality{Zone: "a"}},
@@ -143,4 +146,34 @@ func TestDrainArrivalPage(t *testing.T) {
 	if !strings.Contains(body, "connected to no server") || strings.Contains(body, evil) || asked != 1 {
 		t.Errorf("the page has asked %d times, want 1 and an escaped agent in %s", asked, body)
 	}
+}
+
+func TestDrainPagesReadNoInventory(t *testing.T) {
+	drain := &catalog.Drain{ID: "1", Zone: "b"}
+	all := summary.Of([]*catalog.Inventory{{
+		Node: &catalog.Node{Name: "n", Locality: &catalog.Locality{Zone: "a"}},
+		Services: []*catalog.Service{
+			{ID: "1", Name: "shop", Locality: &catalog.Locality{Zone: "b"}},
+			{ID: "2", Name: "mail", Locality: &catalog.Locality{Zone: "c"}},
+		},
+	}})
+	all.Drains = []*catalog.Drain{drain}
+	var failure error
+	h := serve(t, &world{edit: func(reply any) error {
+		switch out := reply.(type) {
+		case *rpc.DrainListReply:
+			out.Drains = all.Drains
+		case *rpc.SummaryReply:
+			out.Result = all.Select(summary.Query{List: summary.Outcomes, Drain: "1", Size: 9}, nil)
+			out.Result.Zones = all.Select(summary.Query{List: summary.Zones, Size: 9}, nil).Zones
+			return failure
+		case *rpc.InventoryReply:
+			t.Error("the page has read the whole catalog")
+		}
+		return nil
+	}}, false, Config{})
+	wantTexts(t, get(h, "/ui/dc1/drains").Body.String(), "Drain zone a<", "Drain zone c<")
+	wantTexts(t, get(h, "/ui/dc1/drains?end=1").Body.String(), "End it now", "shop")
+	failure = fault.Newf(fault.Invalid, "the reply is too large")
+	wantTexts(t, get(h, "/ui/dc1/drains").Body.String(), "zones could not be read", "too large")
 }

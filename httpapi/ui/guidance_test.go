@@ -57,6 +57,8 @@ func TestDrainEndShowsItsEffect(t *testing.T) {
 		switch out := reply.(type) {
 		case *rpc.DrainListReply:
 			out.Drains = []*catalog.Drain{{ID: "1", Zone: "b", Reason: evil}, {ID: "2", Service: "db"}}
+		case *rpc.SummaryReply:
+			out.Result.Zones, out.Result.DrainEnd = nil, nil // as in release 0.8.0
 		case *rpc.InventoryReply:
 			for _, zone := range []string{"a", "b"} {
 				out.Nodes = append(out.Nodes, &catalog.Inventory{

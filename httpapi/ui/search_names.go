@@ -165,7 +165,7 @@ func (c *call) findRemoteServices(q string) (hitGroup, error) {
 	if !errors.Is(err, fault.NotFound) {
 		return hitGroup{}, err
 	}
-	all, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: c.options()})
+	all, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: c.options(), Brief: true})
 	if err != nil {
 		return hitGroup{}, err
 	}

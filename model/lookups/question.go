@@ -24,6 +24,9 @@ const (
 // OnlyNodeChecks is the filter for a list of checks that concerns no service. Such a read is no lookup.
 const OnlyNodeChecks = `ServiceID == ""`
 
+// OnlyNodeStates is like OnlyNodeChecks, and selects at most two short checks of each node.
+const OnlyNodeStates = `CheckID == "serfHealth" or CheckID == "_node_maintenance"`
+
 // Mode is the value of record_lookups.
 type Mode string
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/hashicorp/go-memdb"
@@ -32,25 +33,41 @@ func (r Inventory) Paced(p Pacer) Inventory { return Inventory{r.tx, r.ws, p} }
 // Nodes returns the given node or, if node is "", all nodes sorted by name. Each includes its
 // services and checks, sorted by ID.
 func (r Inventory) Nodes(node string) (uint64, []*catalog.Inventory) {
-	index := max(indexAt(r.tx, r.ws, keyNodes, nil), indexAt(r.tx, r.ws, keyServices, nil), indexAt(r.tx, r.ws, keyChecks, nil))
-	var nodes []*catalog.Node
+	out := []*catalog.Inventory{}
 	if node == "" {
-		nodes = slices.Collect(withPrefix[*catalog.Node](r.tx, tableNodes, primary, ""))
+		out = slices.AppendSeq(out, r.After(""))
 	} else if n, ok := findNode(r.tx, node); ok {
-		nodes = []*catalog.Node{n}
+		out = append(out, r.of(n))
 	}
-	out := make([]*catalog.Inventory, 0, len(nodes))
-	for _, n := range nodes {
-		i := &catalog.Inventory{Node: n, Checks: slices.Collect(withPrefix[*catalog.Check](r.tx, tableChecks, primary, nodeKey(n.Name)))}
-		for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, nodeKey(n.Name)) {
-			i.Services = append(i.Services, row.Service)
-		}
-		out = append(out, i)
-		if r.pacer.ends(1 + len(i.Services) + len(i.Checks)) {
-			break
-		}
+	return r.Index(), out
+}
+
+// Index returns the index of the last change to a node, service or check.
+func (r Inventory) Index() uint64 {
+	return max(indexAt(r.tx, r.ws, keyNodes, nil), indexAt(r.tx, r.ws, keyServices, nil), indexAt(r.tx, r.ws, keyChecks, nil))
+}
+
+// After yields the nodes whose names follow a name, as Nodes returns them. The caller may modify the items.
+func (r Inventory) After(name string) iter.Seq[*catalog.Inventory] {
+	return func(yield func(*catalog.Inventory) bool) {
+		it, err := r.tx.LowerBound(tableNodes, primary, nodeKey(name))
+		must(err)
+		iterate(it, func(n *catalog.Node) bool {
+			if catalog.EqualFold(n.Name, name) {
+				return true
+			}
+			i := r.of(n)
+			return !r.pacer.ends(1+len(i.Services)+len(i.Checks)) && yield(i)
+		})
 	}
-	return index, out
+}
+
+func (r Inventory) of(n *catalog.Node) *catalog.Inventory {
+	i := &catalog.Inventory{Node: n, Checks: slices.Collect(withPrefix[*catalog.Check](r.tx, tableChecks, primary, nodeKey(n.Name)))}
+	for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, nodeKey(n.Name)) {
+		i.Services = append(i.Services, row.Service)
+	}
+	return i
 }
 
 // Instances returns all instances of all services, without checks, sorted by node and service ID.

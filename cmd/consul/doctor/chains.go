@@ -26,13 +26,14 @@ func (p *checker) longChains(ctx context.Context) {
 	}
 }
 
-// entries returns the config entries of some kinds. It leaves out the kinds that it cannot read.
+// entries returns the config entries of some kinds. It reports and leaves out the kinds that it cannot read.
 func (p *checker) entries(ctx context.Context, kinds ...string) entrySet {
 	set := entrySet{}
 	for _, kind := range kinds {
 		var entries []*configentry.Entry
 		if _, err := p.client.Raw().Query("/v1/config/"+kind, &entries, (&api.QueryOptions{AllowStale: true}).WithContext(ctx)); err != nil {
-			continue // release 0.2.0 has no traffic policies
+			p.unchecked("routing", "the entries of the kind "+kind, err)
+			continue
 		}
 		set[kind] = map[string]*configentry.Entry{}
 		for _, e := range entries {

@@ -26,9 +26,10 @@ func (p *checker) blockedGossip(ctx context.Context) map[*api.AgentMember]bool {
 	if !p.hasLeader || len(failed) == 0 {
 		return nil
 	}
-	q := &api.QueryOptions{Filter: lookups.OnlyNodeChecks}
+	q := &api.QueryOptions{Filter: lookups.OnlyNodeStates}
 	checks, _, err := p.client.Health().State(api.HealthPassing, q.WithContext(ctx))
 	if err != nil {
+		p.unchecked("gossip", "whether the leader reaches the failed members", err)
 		return nil // the members are reported as failed
 	}
 	alive := map[string]bool{}

@@ -20,7 +20,8 @@ func (p *checker) kubernetes(ctx context.Context) {
 	}
 	nodes, _, err := p.client.Catalog().Nodes(matching("%q in Meta", catalog.MetaKubernetes))
 	if err != nil {
-		return // other checks report an agent that does not answer
+		p.unchecked("kubernetes", "the Kubernetes clusters", err)
+		return
 	}
 	for _, n := range nodes {
 		switch stale := n.Meta[catalog.MetaStale]; {

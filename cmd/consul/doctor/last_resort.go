@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -29,9 +30,10 @@ func (p *checker) lastResorts(ctx context.Context) {
 	}
 	var own map[string]*catalog.Check
 	var all []*catalog.Check
-	// A failed read leaves its list empty. Other checks of the doctor report an agent that does not answer.
-	_, _ = p.client.Raw().Query("/v1/agent/check/deregistering", &own, new(api.QueryOptions).WithContext(ctx))
-	_, _ = p.client.Raw().Query("/v1/health/state/any", &all, (&api.QueryOptions{AllowStale: true}).WithContext(ctx))
+	q := &api.QueryOptions{AllowStale: true, Filter: `ServiceName != "" and Definition.DeregisterCriticalServiceAfter != 0`}
+	_, err := p.client.Raw().Query("/v1/health/state/any", &all, q.WithContext(ctx))
+	err = cmp.Or(err, p.get(ctx, "/v1/agent/check/deregistering", &own))
+	p.unchecked("routing", "which checks deregister their instances", err)
 	var services []string
 	for _, c := range slices.AppendSeq(all, maps.Values(own)) {
 		if c.ServiceName != "" && c.Definition.DeregisterCriticalServiceAfter > 0 && keepsFailing(c.ServiceName) {

@@ -38,3 +38,22 @@ func TestLastResortMeetsDeregistration(t *testing.T) {
 		}
 	}
 }
+
+func TestLastResortReportsAFailedRead(t *testing.T) {
+	asked := commandtest.Answering(t, map[string]string{
+		"/v1/config/traffic-policy": `[{"Kind":"traffic-policy","Name":"*","LastResort":"critical"}]`,
+		"/v1/health/state/any":      `[{"ServiceName":`,
+	})
+	client, err := api.NewClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &checker{client: client, hasLeader: true}
+	p.lastResorts(t.Context())
+	if got := fmt.Sprint(findings(p.found)); !strings.Contains(got, "could not check which checks") {
+		t.Errorf("after a failed read, doctor finds %s, want a finding about it", got)
+	}
+	if got := fmt.Sprint(*asked); !strings.Contains(got, "/v1/health/state/any?filter=") {
+		t.Errorf("doctor has asked for %s, want only some checks", got)
+	}
+}

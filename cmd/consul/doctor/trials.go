@@ -17,7 +17,8 @@ func (p *checker) trials(ctx context.Context) {
 	var entries []*configentry.Entry
 	q := (&api.QueryOptions{AllowStale: true}).WithContext(ctx) // a trial stays in effect without a leader
 	if _, err := p.client.Raw().Query("/v1/config/"+configentry.KindServiceIntentions, &entries, q); err != nil {
-		return // other checks report that no server answers
+		p.unchecked("intentions", "whether intentions are on trial", err)
+		return
 	}
 	for _, e := range entries {
 		if t := intention.TrialOf(e); t.Running(time.Now()) {

@@ -22,7 +22,8 @@ func (p *checker) zones(ctx context.Context) {
 	q := (&api.QueryOptions{AllowStale: true}).WithContext(ctx)
 	var all []dnszone.Description
 	if _, err := p.client.Raw().Query("/v1/dns/zones", &all, q); err != nil {
-		return // the agent may predate DNS zones
+		p.unchecked("zones", "the DNS zones", err)
+		return
 	}
 	for _, z := range all {
 		p.show(z.Conditions(time.Now()))

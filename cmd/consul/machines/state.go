@@ -50,7 +50,7 @@ func (h *siteHealth) read(client *api.Client, datacenter string) {
 	ctx, cancel := context.WithTimeout(context.Background(), healthTimeout)
 	defer cancel()
 	// The read needs a leader, because only a leader marks nodes as failed.
-	options := &api.QueryOptions{Datacenter: datacenter, Filter: lookups.OnlyNodeChecks}
+	options := &api.QueryOptions{Datacenter: datacenter, Filter: lookups.OnlyNodeStates}
 	checks, meta, err := client.Health().State(api.HealthAny, options.WithContext(ctx))
 	if err != nil {
 		return // the states are unknown

@@ -35,7 +35,7 @@ func (c Catalog) find(q Query) (found []Finding, total int) {
 	var first, passing []match
 	host, portText, _ := net.SplitHostPort(q.Search) // both are empty on error
 	if port, err := strconv.Atoi(portText); err == nil && port > 0 {
-		for _, it := range c.Services {
+		for it := range c.paced(c.Services) {
 			for _, i := range it.instances {
 				if listensAt(i, host, port) {
 					first = append(first, match{instance: i})
@@ -43,7 +43,7 @@ func (c Catalog) find(q Query) (found []Finding, total int) {
 			}
 		}
 	}
-	for _, it := range c.Nodes {
+	for it := range c.paced(c.Nodes) {
 		for _, check := range it.checks {
 			switch {
 			case len(q.Search) < minOutputSearch || !contains(q.Search, check.ShownOutput()):

@@ -14,7 +14,7 @@ type Link struct {
 }
 
 func (c Catalog) links(search string) (all []Link) {
-	for _, it := range c.Services {
+	for it := range c.paced(c.Services) {
 		for _, i := range it.instances {
 			for _, u := range catalog.Objects(i.Service.Proxy.Upstreams) {
 				l := Link{i.Service.Proxy.DestinationServiceName, u.Text("DestinationName"), u.Text("Datacenter")}

@@ -17,6 +17,8 @@ const (
 	Causes   = "causes"
 	Links    = "links"
 	Findings = "findings"
+	Zones    = "zones"
+	Outcomes = "outcomes" // of the end of a drain
 )
 
 // MaxSize is the maximum number of items in a Result.
@@ -32,6 +34,8 @@ type Query struct {
 	// the order.
 	Sort       string
 	Page, Size int // pages count from 1; a page past the end selects the last one
+
+	Drain string `cbor:",omitempty"` // the ID of the drain, for Outcomes
 }
 
 // Result is the page of a list that a Query selects.
@@ -44,6 +48,9 @@ type Result struct {
 	Causes   []*Cause
 	Links    []Link
 	Findings []Finding `cbor:",omitempty"`
+	// Zones and DrainEnd are nil if the server does not know their list, as release 0.8.0 does not.
+	Zones    *ZoneList `cbor:",omitempty"`
+	DrainEnd *DrainEnd `cbor:",omitempty"`
 	// Verdicts is set if States counts only the services that are down as critical. Release 0.3.0 also counts degraded ones.
 	Verdicts bool `cbor:",omitempty"`
 }
@@ -64,6 +71,10 @@ func (c Catalog) Select(q Query, since func(*catalog.Check) history.Moment) Resu
 		r.Matches, r.Causes = len(all), page(all, q)
 	case Findings:
 		r.Findings, r.Matches = c.find(q)
+	case Zones:
+		r.Zones, r.Matches = c.zones(q)
+	case Outcomes:
+		r.DrainEnd, r.Matches = c.drainEnd(q)
 	case Links:
 		all := c.links(q.Search)
 		r.Matches, r.Links = len(all), page(all, q)

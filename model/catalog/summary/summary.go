@@ -3,6 +3,7 @@
 package summary
 
 import (
+	"iter"
 	"maps"
 	"slices"
 
@@ -123,6 +124,19 @@ func (it *Item) ranked() *Item {
 type Catalog struct {
 	Services, Nodes []*Item
 	Drains          []*catalog.Drain // the active drains that Row.Drained counts; optional
+	// Pace is optional. Select tells it the number of rows that it goes through. After an error, the result is incomplete.
+	Pace func(rows int) error
+}
+
+// paced yields items, and reports their instances and checks to c.Pace.
+func (c Catalog) paced(items []*Item) iter.Seq[*Item] {
+	return func(yield func(*Item) bool) {
+		for _, it := range items {
+			if (c.Pace != nil && c.Pace(1+len(it.instances)+len(it.checks)) != nil) || !yield(it) {
+				return
+			}
+		}
+	}
 }
 
 // Of builds a Catalog from inventory, which must be sorted by node.
@@ -152,8 +166,9 @@ func Of(inventory []*catalog.Inventory) (c Catalog) {
 
 // Readable returns c restricted to the services and nodes that the two predicates accept.
 func (c Catalog) Readable(service, node func(name string) bool) (part Catalog) {
+	part.Drains, part.Pace = c.Drains, c.Pace
 	hiddenInstance := func(i *catalog.Instance) bool { return !node(i.Node.Name) || !service(i.Service.Name) }
-	for _, it := range c.Services {
+	for it := range c.paced(c.Services) {
 		if slices.ContainsFunc(it.instances, hiddenInstance) {
 			left := slices.DeleteFunc(slices.Clone(it.instances), hiddenInstance)
 			if len(left) == 0 {
@@ -164,7 +179,7 @@ func (c Catalog) Readable(service, node func(name string) bool) (part Catalog) {
 		part.Services = append(part.Services, it)
 	}
 	hiddenCheck := func(c *catalog.Check) bool { return c.ServiceName != "" && !service(c.ServiceName) }
-	for _, it := range c.Nodes {
+	for it := range c.paced(c.Nodes) {
 		if !node(it.Name) {
 			continue
 		}
