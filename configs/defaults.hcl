@@ -116,10 +116,6 @@ external_checks {
   enabled = false
 }
 
-full_copy {
-  memory_mb = 64
-}
-
 autopilot {
   cleanup_dead_servers      = true
   last_contact_threshold    = "200ms"

@@ -3,7 +3,7 @@ package configs
 import "consul.internal/view"
 
 type fullCopyFile struct {
-	MemoryMB     *int `hcl:"memory_mb" doc:"memory for this agent's copies of all names, in MiB; 0 keeps only the names that were asked for"`
+	MemoryMB     *int `hcl:"memory_mb" doc:"memory for this agent's copies of all names, in MiB; 0 keeps only the names that were asked for; 64 if not set, or less on a small machine"`
 	ClientNames  *int `hcl:"client_names" doc:"servers only: client agents get no full copy of a datacenter with more services, nodes and addresses than this; 10000 if not set"`
 	ClientPushes *int `hcl:"client_pushes" doc:"servers only: client agents get no full copy if the changed names a second, times the client agents at this server, exceed this; 5000 if not set"`
 }
@@ -12,6 +12,7 @@ type fullCopyFile struct {
 // answer names that were never queried before.
 type FullCopy struct {
 	Bytes   int             // memory limit for this agent's full copies; 0 disables them
+	Given   bool            // the configuration sets Bytes
 	Clients view.FullLimits // limits on the full copies that this server sends to client agents
 }
 
@@ -34,7 +35,7 @@ func (r *resolver) fullCopy(s *Settings) FullCopy {
 		}
 		return or(given, otherwise)
 	}
-	return FullCopy{Bytes: memory << 20, Clients: view.FullLimits{
+	return FullCopy{Bytes: memory << 20, Given: f.MemoryMB != nil, Clients: view.FullLimits{
 		Names:  limit("full_copy.client_names", f.ClientNames, defaults.Names),
 		Pushes: limit("full_copy.client_pushes", f.ClientPushes, defaults.Pushes),
 	}}

@@ -9,7 +9,7 @@ import (
 
 func TestFullCopyKeys(t *testing.T) {
 	s, warnings := mustLoad(t, "-data-dir=d", "-server", "-hcl", "full_copy {\nmemory_mb = 2\nclient_names = 0\nclient_pushes = 7\n}")
-	if want := (FullCopy{Bytes: 2 << 20, Clients: view.FullLimits{Pushes: 7}}); s.FullCopy != want || len(warnings) != 0 {
+	if want := (FullCopy{Bytes: 2 << 20, Given: true, Clients: view.FullLimits{Pushes: 7}}); s.FullCopy != want || len(warnings) != 0 {
 		t.Errorf("%+v, warnings %q", s.FullCopy, warnings)
 	}
 	_, warnings = mustLoad(t, "-data-dir=d", "-hcl", "full_copy { client_names = 5 }")

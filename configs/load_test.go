@@ -105,7 +105,7 @@ func TestDefaults(t *testing.T) {
 		Leaving:    LeaveSettings{OnTerminate: true, DrainTime: 5 * time.Second},
 		Joining:    JoinSettings{LAN: gossip.Retry{RetryInterval: 30 * time.Second}, WAN: gossip.Retry{RetryInterval: 30 * time.Second}},
 		Federation: Federation{LostAfter: 5 * time.Second},
-		FullCopy:   FullCopy{Bytes: 64 << 20, Clients: view.FullLimits{Names: 10000, Pushes: 5000}},
+		FullCopy:   FullCopy{Clients: view.FullLimits{Names: 10000, Pushes: 5000}},
 		Gossip:     Gossip{ReconnectTimeout: 72 * time.Hour, VerifyIncoming: true, VerifyOutgoing: true},
 		ACL:        ACL{DefaultPolicy: "allow", DownPolicy: "extend-cache", TokenTTL: 30 * time.Second, PolicyTTL: 30 * time.Second, RoleTTL: 30 * time.Second},
 		Log:        Log{Level: "INFO", RotateDuration: 24 * time.Hour, SyslogFacility: "LOCAL0"},

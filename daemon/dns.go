@@ -28,6 +28,7 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 		Near: near.ByNode, Clock: d.opts.Clock, Sockets: d.opts.Sockets, Loaded: d.views.loaded,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version, Caller: d.caller, Audit: d.audit,
+		PackedBytes: d.plan.PackedAnswers,
 	}
 	preloader := resolve.NewPreloader(d.views.all, resolve.Name{
 		Client: steer.Client{Datacenter: d.settings.Node.Datacenter}, Datacenters: deps.Datacenters,

@@ -50,6 +50,12 @@ func (d *Daemon) publish() {
 		}
 	})
 	r.OnCollect(func() { d.pools.Collect(r) })
+	r.OnCollect(func() {
+		load := d.memory.Load()
+		r.Gauge(metrics.RPCRepliesBytes).Set(float64(load.Bytes))
+		r.Gauge(metrics.RPCRepliesWaiting).Set(float64(load.Waiting))
+		r.Counter(metrics.RPCTooLarge).Reach(load.Refused)
+	})
 	d.views.all.PublishMetrics(r)
 	d.sources.PublishMetrics(r)
 	if d.srv == nil {

@@ -137,7 +137,7 @@ func (d *Daemon) newRouter(ctx context.Context, local federation.Local) error {
 			return d.mux.DialNamesIn(ctx, sv.Datacenter, sv.Addr)
 		},
 		ClusterSize: d.pools.Size, Followed: d.views.followed.Caller, FollowedFeed: d.views.followed.Feed, Pong: d.pong,
-		MayBeCopy: d.mayBeCopy, Answer: d.answer,
+		MayBeCopy: d.mayBeCopy, Answer: d.answer, Memory: d.memory,
 	}
 	s := d.settings
 	if s.ACL.Enabled {
@@ -173,7 +173,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	srv, err := remote.NewServer(remote.ServerDeps{
 		Contract: rpc.All(),
 		Handler:  d.requests.Handler(d.gate.Handler(d.router.Inbound())),
-		Permit:   federation.Permit(d.mux.RequireServer), CPU: d.opts.CPU, Logger: d.log.Named("rpc"),
+		Permit:   federation.Permit(d.mux.RequireServer), CPU: d.opts.CPU, Memory: d.memory, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err

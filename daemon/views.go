@@ -25,6 +25,7 @@ import (
 type views struct {
 	queries  *prepared.Cache
 	all      *datacenters.Views // resolves names in any datacenter
+	budget   *view.Budget       // shared by all mirrors
 	dir      *view.Directory    // the datacenter's names; on servers only
 	feed     *view.Feed         // pushes names to subscribers; on servers only
 	names    *view.Mirror       // the datacenter's names; on clients only
@@ -48,6 +49,7 @@ func (v *views) loaded() bool {
 func (d *Daemon) mirrorRole() datacenters.Agent {
 	s := d.settings
 	role := datacenters.Agent{Server: s.Server.Enabled, ACL: s.ACL.Enabled, Token: d.tokens.DNS, LostAfter: s.Federation.LostAfter}
+	role.Bytes = d.plan.Names
 	if role.Server {
 		role.MayShare, role.Blocked = d.srv.MayShare, d.srv.Blocked
 	}
@@ -174,8 +176,8 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 		d.tokens.TrackLoss(d.settings.Paths.DataDir, owner != "" && owner != tokens.Owner(""))
 		d.wg.Go(func() { d.tokens.RetrySaves(ctx) })
 	}
-	copies := saved.FullConfig(filepath.Join(dir, "copies"), d.settings.FullCopy.Bytes)
-	if d.settings.FullCopy.Bytes == 0 {
+	copies := saved.FullConfig(filepath.Join(dir, "copies"), d.fullCopyBytes())
+	if d.fullCopyBytes() == 0 {
 		_ = os.Remove(copies.Path) // delete the unused file; a failure is harmless, because nothing reads it
 		return nil
 	}
@@ -202,21 +204,30 @@ func (v *views) keepPolicies() {
 	}
 }
 
+// fullCopyBytes returns the memory for full copies.
+func (d *Daemon) fullCopyBytes() int {
+	if c := d.settings.FullCopy; c.Given {
+		return c.Bytes
+	}
+	return d.plan.FullCopies
+}
+
 // fullBudget returns the memory budget for full copies of datacenters, or nil if full copies are disabled.
 func (v *views) fullBudget(d *Daemon) *view.FullBudget {
-	if d.settings.FullCopy.Bytes == 0 {
+	if d.fullCopyBytes() == 0 {
 		return nil
 	}
 	var disk view.Storage
 	if v.copies != nil {
 		disk = v.copies
 	}
-	return view.NewFullBudget(d.settings.FullCopy.Bytes, d.settings.Server.Enabled, disk)
+	return view.NewFullBudget(d.fullCopyBytes(), d.settings.Server.Enabled, disk)
 }
 
 // newRemote creates v.all, which combines the local datacenter's view (own) with the views of remote datacenters.
 func (v *views) newRemote(ctx context.Context, d *Daemon, own datacenters.Own, budget *view.Budget) (err error) {
 	s := d.settings
+	v.budget = budget
 	deps := datacenters.Deps{
 		Own: own, Source: d.router, Budget: budget, Decide: d.pools.Decide, Logger: d.log.Named("views"), Refused: d.dnsRefused(),
 		Services: d.router.ServiceNames, Clock: d.opts.Clock,

@@ -1,6 +1,7 @@
 package dnsserver
 
 import (
+	"cmp"
 	"context"
 	"hash/maphash"
 	"slices"
@@ -182,7 +183,7 @@ func (s *Server) newPacked(cfg *Config, opt authdns.Options) *fastState {
 	unspelled, _ := fastpath.NewNegative(z)   // it has encoded these names above
 	opt.ARecordLimit, opt.Unbounded = 0, true // pack all records; each reply picks its own random subset
 	return &fastState{
-		table:     fastpath.New(fastpath.DefaultConfig()),
+		table:     fastpath.New(fastpath.Config{Bytes: cmp.Or(s.deps.PackedBytes, fastpath.DefaultConfig().Bytes)}),
 		negative:  negative,
 		unspelled: unspelled,
 		zone:      authdns.New(opt, s.deps.Source, func(int, func(i, j int)) {}),

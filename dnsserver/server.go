@@ -69,6 +69,8 @@ type Deps struct {
 	Sockets *fdstore.Store
 	// Loaded reports whether Source knows the local datacenter's names. It is required with Sockets.
 	Loaded func() bool
+	// PackedBytes is the memory for the answers of the fast path; 0 keeps the default.
+	PackedBytes int
 	// TLS is required if Config.TLSAddrs is not empty.
 	TLS *tls.Config
 	// Identity and Version identify the server in dnstap frames.

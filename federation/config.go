@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/federation/border"
+	"consul.internal/internal/memory"
 	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
@@ -77,7 +78,9 @@ type Deps struct {
 	MayBeCopy func() bool
 	// ClusterSize returns the number of members in the datacenter.
 	ClusterSize func() int
-	Logger      *zap.Logger
+	// Memory admits the large replies. It is optional.
+	Memory *memory.Replies
+	Logger *zap.Logger
 }
 
 const (

@@ -41,7 +41,7 @@ type unlistedCaller struct {
 
 func (u unlistedCaller) Call(ctx context.Context, method string, in, out any) error {
 	conn, err := remote.NewConn(remote.ConnConfig{
-		Addr: u.sv.Addr, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return u.r.deps.Dial(ctx, u.sv) },
+		Addr: u.sv.Addr, Memory: u.r.deps.Memory, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return u.r.deps.Dial(ctx, u.sv) },
 	})
 	if err != nil {
 		return err

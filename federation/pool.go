@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
 	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
@@ -18,6 +19,7 @@ import (
 type pool struct {
 	own    string // name of the agent's datacenter
 	dial   func(context.Context, Server) (net.Conn, error)
+	memory *memory.Replies
 	shared *push.Pool // subscription connections, whose heartbeats make pings unnecessary
 
 	listed atomic.Pointer[map[string]Server] // the current servers by node ID; set by retain
@@ -42,7 +44,7 @@ func (p *pool) get(sv Server) (*remote.Conn, error) {
 		}
 		p.drop(sv.ID, true)
 	}
-	c, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr, Trip: p.tripLocked(sv),
+	c, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr, Trip: p.tripLocked(sv), Memory: p.memory,
 		LastHeard: func() time.Time { return p.shared.LastHeard(sv.key()) },
 		Extends:   func() bool { return p.latest(sv).Extends },
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {

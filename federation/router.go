@@ -77,7 +77,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 			last: map[string]string{}, failed: map[string]map[string]time.Time{}, unfit: map[string]time.Time{}, denied: map[string]denial{},
 		},
 	}
-	r.pool.shared = r.shared
+	r.pool.shared, r.pool.memory = r.shared, deps.Memory
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.SetCallTimeout(cfg.CallTimeout)
 	return r, nil

@@ -25,7 +25,7 @@ func (s agentAPI) metrics(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, fault.With(fault.Unavailable, context.Cause(r.Context()))
 	}
 	if !wantsPrometheus(r) {
-		body, err := encode(r.Context(), s.deps.Metrics.Summary(), edge.Has(r, "pretty"))
+		body, err := edge.Encode(r.Context(), s.deps.Metrics.Summary(), edge.Has(r, "pretty"))
 		return edge.Raw(body), err
 	}
 	if !s.deps.Metrics.Prometheus() {

@@ -176,12 +176,10 @@ func (s catalogAPI) nodes(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opts})
-	if err != nil {
-		return nil, err
-	}
-	// The translator copies the nodes that it changes, so that they share no encoding with the originals.
-	return s.encodedNodes.Encode(s.Translator().Nodes(out.Nodes), slices.Clip), nil
+	return edge.ReadList(w, r, s.Base, rpc.CatalogNodes, &rpc.NodesRequest{ReadOptions: opts}, func(out *rpc.NodesReply) (any, error) {
+		// The translator copies the nodes that it changes, so that they share no encoding with the originals.
+		return s.encodedNodes.Encode(s.Translator().Nodes(out.Nodes), slices.Clip), nil
+	})
 }
 
 func (s catalogAPI) services(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -227,15 +225,13 @@ func (s catalogAPI) instances(w http.ResponseWriter, r *http.Request, set func(*
 		return nil, err
 	}
 	set(in)
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.CatalogService, in)
-	if err != nil {
-		return nil, err
-	}
-	flat := make([]*catalog.ServiceNode, len(out.Instances))
-	for i, inst := range out.Instances {
-		flat[i] = edge.Flat(s.Translator().Instance(inst))
-	}
-	return flat, nil
+	return edge.ReadList(w, r, s.Base, rpc.CatalogService, in, func(out *rpc.InstancesReply) (any, error) {
+		flat := make([]*catalog.ServiceNode, len(out.Instances))
+		for i, inst := range out.Instances {
+			flat[i] = edge.Flat(s.Translator().Instance(inst))
+		}
+		return flat, nil
+	})
 }
 
 // gatewayServices serves /v1/catalog/gateway-services/. The list is always empty,

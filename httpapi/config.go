@@ -76,14 +76,6 @@ const (
 	// 1/connParts of the process's open file limit.
 	maxConns  = 8192
 	connParts = 4
-	// gzipFrom is the minimum size of a response worth compressing. Smaller responses fit in
-	// a single packet anyway.
-	gzipFrom = 1400
-	// gzipLevel is the fastest level whose lists are at most a third longer than those of compress/gzip's default level.
-	gzipLevel = 5
-	// lengthKnown is the largest body for which net/http sets Content-Length itself. Setting
-	// the header explicitly on small responses makes waking a blocking query 10% slower.
-	lengthKnown = 2048
 )
 
 // DefaultConfig returns a Config with the same defaults as Consul.

@@ -42,19 +42,17 @@ func (s healthAPI) instances(w http.ResponseWriter, r *http.Request, set func(*r
 	case shares:
 		return s.deps.Steered.Serve(w, r, s.Base, steered.Shares, in)
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthService, in)
-	if err != nil {
-		return nil, err
-	}
-	if in.Connect && in.MinIndex > 0 {
-		w.Header().Del("X-Consul-Query-Backend") // Consul reports "streaming" here
-	}
-	if s.config().TranslateWANAddrs {
-		return presentInstances(s.Translator(), out.Instances), nil
-	}
-	return s.encodedInstances.Encode(out.Instances, func(list []*catalog.Instance) []*catalog.Instance {
-		return presentInstances(edge.Translator{}, list)
-	}), nil
+	return edge.ReadList(w, r, s.Base, rpc.HealthService, in, func(out *rpc.InstancesReply) (any, error) {
+		if in.Connect && in.MinIndex > 0 {
+			w.Header().Del("X-Consul-Query-Backend") // Consul reports "streaming" here
+		}
+		if s.config().TranslateWANAddrs {
+			return presentInstances(s.Translator(), out.Instances), nil
+		}
+		return s.encodedInstances.Encode(out.Instances, func(list []*catalog.Instance) []*catalog.Instance {
+			return presentInstances(edge.Translator{}, list)
+		}), nil
+	})
 }
 
 // presentInstances returns instances as the API shows them. It modifies copies, because the originals are shared with the state
@@ -73,12 +71,7 @@ func (s healthAPI) checks(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthChecks,
-		&rpc.ChecksRequest{ReadOptions: in.ReadOptions, Service: in.Service})
-	if err != nil {
-		return nil, err
-	}
-	return edge.List(out.Checks), nil
+	return edge.ReadList(w, r, s.Base, rpc.HealthChecks, &rpc.ChecksRequest{ReadOptions: in.ReadOptions, Service: in.Service}, listChecks)
 }
 
 func (s healthAPI) node(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -90,11 +83,7 @@ func (s healthAPI) node(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: opts, Node: name})
-	if err != nil {
-		return nil, err
-	}
-	return edge.List(out.Checks), nil
+	return edge.ReadList(w, r, s.Base, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: opts, Node: name}, listChecks)
 }
 
 func (s healthAPI) state(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -106,10 +95,7 @@ func (s healthAPI) state(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := edge.Read(w, r, s.deps.Caller, rpc.HealthState,
-		&rpc.StateRequest{ReadOptions: opts, State: catalog.Status(state)})
-	if err != nil {
-		return nil, err
-	}
-	return edge.List(out.Checks), nil
+	return edge.ReadList(w, r, s.Base, rpc.HealthState, &rpc.StateRequest{ReadOptions: opts, State: catalog.Status(state)}, listChecks)
 }
+
+func listChecks(out *rpc.ChecksReply) (any, error) { return edge.List(out.Checks), nil }

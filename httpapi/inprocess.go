@@ -2,10 +2,12 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"net/http"
 	"net/url"
 
+	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/metricsproxy"
 	"github.com/hashicorp/consul/api"
 )
@@ -74,8 +76,7 @@ func (t localTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 		}
 	}
 	w := &bufferedResponse{header: http.Header{}}
-	t.handler.ServeHTTP(w, in)
-	if err := out.Context().Err(); err != nil {
+	if err := cmp.Or(t.serve(w, in), out.Context().Err()); err != nil {
 		return nil, err
 	}
 	if w.code == 0 {
@@ -85,6 +86,17 @@ func (t localTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 		Status: http.StatusText(w.code), StatusCode: w.code, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		Header: w.header, Body: io.NopCloser(&w.body), ContentLength: int64(w.body.Len()), Request: out,
 	}, nil
+}
+
+// serve calls the handler. It returns an error where net/http would close the connection.
+func (t localTransport) serve(w http.ResponseWriter, r *http.Request) (err error) {
+	defer func() {
+		if recover() != nil { // recoverPanic passes on only http.ErrAbortHandler
+			err = edge.ErrBrokenOff
+		}
+	}()
+	t.handler.ServeHTTP(w, r)
+	return nil
 }
 
 // bufferedResponse is an http.ResponseWriter that records the response in memory.

@@ -80,6 +80,8 @@ func isRefusal(err error) bool {
 // hasElements reports whether the result of a handler is a list with elements.
 func hasElements(reply any) bool {
 	switch reply := reply.(type) {
+	case edge.SentResponse: // a list that was sent in parts
+		return true
 	case *edge.EncodedResponse:
 		return !reply.Empty()
 	case []*catalog.Instance:

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/audit"
+	"consul.internal/internal/memory"
 	"consul.internal/internal/warning"
 	"go.uber.org/zap"
 )
@@ -186,7 +187,9 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			r, done = s.cancelOnClose(r)
 			defer done()
 		}
-		r = r.WithContext(s.deps.CPU.Admit(r.Context(), rt.Class(r)))
+		account := memory.NewAccount(s.deps.CPU.Admit(r.Context(), rt.Class(r)), 0)
+		defer account.Close()
+		r = r.WithContext(account)
 		if !s.admit(&rt, w, r) {
 			return
 		}

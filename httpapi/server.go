@@ -31,6 +31,7 @@ import (
 	"consul.internal/internal/connlimit"
 	"consul.internal/internal/cpu"
 	"consul.internal/internal/logx"
+	"consul.internal/internal/memory"
 	"consul.internal/internal/metrics"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/catalog"
@@ -49,8 +50,9 @@ type Deps struct {
 	Pool    Pool
 	Log     *zap.Logger
 	Metrics *metrics.Registry
-	CPU     *cpu.Limiter // gives the requests their turns; nil limits nothing
-	Monitor Monitor      // nil if the host process does not offer its log
+	CPU     *cpu.Limiter    // gives the requests their turns; nil limits nothing
+	Memory  *memory.Replies // admits the large responses; optional
+	Monitor Monitor         // nil if the host process does not offer its log
 	// Audit logs every request. It is nil unless audit.enabled is set.
 	Audit *audit.Log
 	// TLS must be set if Config.SecureAddrs is not empty.
@@ -96,6 +98,8 @@ type Deps struct {
 	Setup func(context.Context) setupcheck.Facts
 	// Exposure reports a missing or ineffective gossip key. It may be nil.
 	Exposure func() condition.List
+	// Shortages reports what has not fitted into the agent's memory. It may be nil.
+	Shortages func() condition.List
 	// GiveWay makes this server drop its raft history for another one. It is nil on a client agent.
 	GiveWay func(ctx context.Context, dry bool) (*lineage.Handover, error)
 	// Enrolment returns the machine's enrolment status. It is nil unless identity_dir is set.
@@ -129,7 +133,6 @@ type Server struct {
 	limiter    *connlimit.Limiter
 	bodies     bodies
 	headers    largeHeaders
-	zips       sync.Pool     // pool of *gzip.Writer
 	scraping   chan struct{} // held while the metrics are collected for a request
 
 	encodedInstances edge.ResponseCache[catalog.Instance]
@@ -151,6 +154,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	s := &Server{deps: deps, log: deps.Log, warningLog: connlimit.NewRate(warningRate, warningBurst), scraping: make(chan struct{}, 1)}
 	s.Base = &edge.Base{
 		Caller: deps.Caller, Guard: deps.Guard, ReviewTokens: deps.ReviewTokens, Settings: func() edge.Settings { return s.config().Settings },
+		Memory: deps.Memory.OrDefault(),
 	}
 	s.closing, s.cancel = context.WithCancel(context.Background())
 	s.cfg.Store(&cfg)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"consul.internal/httpapi/edge"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 )
@@ -18,7 +19,7 @@ import (
 func TestSharedEncoding(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection drops the shared encodings
 	instance := func(node string) *catalog.Instance {
-		return &catalog.Instance{Node: &catalog.Node{Name: node}, Service: &catalog.Service{ID: strings.Repeat("x", gzipFrom)}}
+		return &catalog.Instance{Node: &catalog.Node{Name: node}, Service: &catalog.Service{ID: strings.Repeat("x", edge.GzipFrom)}}
 	}
 	a, b, c, d := instance("a"), instance("b"), instance("c"), instance("d")
 	var read []*catalog.Instance

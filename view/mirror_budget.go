@@ -3,6 +3,7 @@ package view
 import (
 	"slices"
 	"sync"
+	"time"
 )
 
 // BudgetConfig limits the combined resources of all of an agent's mirrors.
@@ -21,8 +22,8 @@ func DefaultBudgetConfig() BudgetConfig {
 	}
 }
 
-// Budget enforces limits shared by several mirrors. When a limit is exceeded, the least recently
-// used names are evicted, whichever mirror they belong to.
+// Budget enforces limits shared by several mirrors. When a limit is exceeded, the least recently used names are evicted, whichever
+// mirror they belong to. Those without a subscription go first.
 type Budget struct {
 	cfg BudgetConfig
 
@@ -30,10 +31,11 @@ type Budget struct {
 	bytes      map[*entry]int
 	total      int
 	subscribed map[*entry]struct{}
+	shortage   shortage
 }
 
 func NewBudget(cfg BudgetConfig) *Budget {
-	return &Budget{cfg: cfg, bytes: map[*entry]int{}, subscribed: map[*entry]struct{}{}}
+	return &Budget{cfg: cfg, bytes: map[*entry]int{}, subscribed: map[*entry]struct{}{}, shortage: shortage{oversized: map[Name]time.Time{}}}
 }
 
 // subscribe reserves a subscription for an entry. It returns false if there is none
@@ -81,6 +83,13 @@ func (b *Budget) charge(e *entry, bytes int) []*entry {
 	defer b.mu.Unlock()
 	b.total += bytes - b.bytes[e]
 	b.bytes[e] = bytes
+	if bytes > b.cfg.Bytes { // evicting the others would not help
+		b.shortage.noteOversized(e.name())
+		return []*entry{e}
+	}
+	if len(b.shortage.oversized) > 0 {
+		delete(b.shortage.oversized, e.name())
+	}
 	if len(b.bytes) <= b.cfg.Names && b.total <= b.cfg.Bytes {
 		return nil
 	}
@@ -91,6 +100,9 @@ func (b *Budget) charge(e *entry, bytes int) []*entry {
 	for e := range b.bytes {
 		all = append(all, e)
 		age[e] = e.used.Load() // read once, because it may change while the slice is sorted
+		if !e.subscribed.Load() {
+			age[e] -= 1 << 40 // a relayed name is in use without any lookup here
+		}
 	}
 	slices.SortFunc(all, func(x, y *entry) int {
 		if age[x] < age[y] {
@@ -101,6 +113,7 @@ func (b *Budget) charge(e *entry, bytes int) []*entry {
 	n, left := 0, b.total
 	for n < len(all) && (len(all)-n > names || left > total) {
 		left -= b.bytes[all[n]]
+		b.shortage.noteEviction(all[n])
 		n++
 	}
 	return all[:n]

@@ -69,6 +69,9 @@ func (t *entryTable) want(s Subject) (*entry, error) {
 		if *t.phase != phaseOpen {
 			return nil, t.errUnknown(s, "the agent is starting or shutting down")
 		}
+		if t.budget.pauses(Name{t.cfg.Datacenter, s}) {
+			return nil, t.errOversized(s)
+		}
 		if len(t.pending) >= t.cfg.Pending && !t.dropPending() {
 			t.refusedLookups++
 			return nil, t.errUnknown(s, "too many other names wait for an answer")

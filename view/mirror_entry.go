@@ -103,8 +103,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 		return nil, nil
 	}
 	if en.weight += weight; en.weight > limit {
-		return nil, fault.Newf(fault.Invalid,
-			"%s is too large for this agent's DNS cache: reduce its instances or their metadata", e.Subject)
+		return nil, fault.Newf(fault.Invalid, "%s: %w", e.Subject, errOversized)
 	}
 	p.Changes = append(p.Changes, e.Changes...)
 	p.Added = append(p.Added, e.Added...)

@@ -2,6 +2,7 @@ package view
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -78,6 +79,10 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		r.restore.noteAccepted(r.upstream.cluster())
 	}
 	complete, err := en.join(e, r.deps.Budget.cfg.Bytes)
+	if errors.Is(err, errOversized) && en != r.index.entry {
+		r.entries.dropOversized(en)
+		return nil, nil
+	}
 	if err != nil {
 		r.dropped++
 	}

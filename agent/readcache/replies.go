@@ -49,15 +49,15 @@ type Replies struct {
 	flights flights
 }
 
-// NewReplies returns the Replies of an agent in the given datacenter. The caller must close it.
-func NewReplies(next rpc.Caller, datacenter string, tokens Tokens, clock boottime.Clock) (*Replies, error) {
+// NewReplies returns the Replies of an agent in the given datacenter. It keeps up to maxBytes of replies. The caller must close it.
+func NewReplies(next rpc.Caller, datacenter string, tokens Tokens, clock boottime.Clock, maxBytes int) (*Replies, error) {
 	with, err := codec.New()
 	if err != nil {
 		return nil, err
 	}
 	c := &Replies{
 		next: next, datacenter: datacenter, tokens: tokens, clock: clock, codec: with,
-		last:       store{entries: map[key]stored{}, owned: map[owner]*shelf{}},
+		last:       store{maxBytes: maxBytes, entries: map[key]stored{}, owned: map[owner]*shelf{}},
 		refreshing: map[key]bool{}, silent: map[string]bool{},
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

@@ -15,6 +15,8 @@ import (
 	"consul.internal/rpc"
 )
 
+const maxBytes = 32 << 20
+
 // servers answers Catalog.Services with its index, after its delay.
 type servers struct {
 	mu    sync.Mutex
@@ -44,7 +46,7 @@ func (s *servers) Call(ctx context.Context, _ string, _, out any) error {
 func withReplies(t *testing.T, test func(s *servers, c *Replies, read func(rpc.ReadOptions) (rpc.ReadMeta, error))) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &servers{index: 1}
-		c, err := NewReplies(s, "dc1", Tokens{}, nil)
+		c, err := NewReplies(s, "dc1", Tokens{}, nil, maxBytes)
 		if err != nil {
 			t.Fatal(err)
 		}

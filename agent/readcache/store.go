@@ -9,8 +9,6 @@ import (
 )
 
 const (
-	// maxBytes limits the memory of all replies.
-	maxBytes = 32 << 20
 	// entryOverhead estimates the memory that an entry takes beside its reply.
 	entryOverhead = 800
 	// maxShares keeps the entries of many former tokens from shrinking the share of a token in use.
@@ -51,6 +49,8 @@ func (e *entry) lags(old *entry) bool {
 // store keeps the most recently used entries that fit into maxBytes. When it is full, a token with more than an equal share
 // displaces only its own entries. It is safe for concurrent use.
 type store struct {
+	maxBytes int
+
 	mu      sync.Mutex
 	entries map[key]stored
 	shelf                    // all entries
@@ -88,6 +88,9 @@ func (s *store) put(e *entry) {
 		return
 	}
 	s.remove(e.key)
+	if e.size() > s.maxBytes {
+		return // it would displace the others, and then itself
+	}
 	own := s.owned[e.owner]
 	if own == nil {
 		own = new(shelf)
@@ -95,9 +98,9 @@ func (s *store) put(e *entry) {
 	}
 	s.entries[e.key] = stored{e, s.lru.PushFront(e), own.lru.PushFront(e)}
 	s.bytes, own.bytes = s.bytes+e.size(), own.bytes+e.size()
-	for s.bytes > maxBytes {
+	for s.bytes > s.maxBytes {
 		from := &s.shelf
-		if own.bytes > maxBytes/min(len(s.owned), maxShares) {
+		if own.bytes > s.maxBytes/min(len(s.owned), maxShares) {
 			from = own
 		}
 		s.remove(from.lru.Back().Value.(*entry).key)

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/signal"
 	"runtime/debug"
@@ -28,6 +29,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/fdstore"
 	"consul.internal/internal/logx"
+	"consul.internal/internal/memory"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/sleep"
 )
@@ -141,13 +143,13 @@ func agent(a *command.App, args []string) (code int, err error) {
 		return 1, err
 	}
 	defer func() { err = errors.Join(err, closeLog()) }()
-	tuneMemory()
 	procs := cpu.NewProcs()
 	procs.Open(context.Background())
 	defer procs.Close()
 	r := &agentRun{
 		out: a.Out, files: &reloader{args: args, log: log, warnings: warnings}, log: log, warnings: warnings,
 		signals: make(chan os.Signal, signalQueue), asked: make(chan chan<- error), cpu: cpu.New(procs.Turns),
+		memory: tuneMemory(),
 	}
 	defer listenForReloads(r.asked, log.Logger)()
 	signal.Notify(r.signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, restartSignal)
@@ -181,6 +183,7 @@ func agent(a *command.App, args []string) (code int, err error) {
 // another address.
 type agentRun struct {
 	cpu      *cpu.Limiter
+	memory   memory.Limit
 	out      io.Writer
 	files    *reloader
 	log      *logx.Logger
@@ -210,7 +213,7 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 	}
 	d, err := daemon.New(settings, daemon.Options{
 		Logger: log.Logger, Reload: files.reload, Metrics: registry, Monitor: log.Listen, Host: configs.SystemHost(), Move: move,
-		Sockets: r.sockets, Configuration: files.status, CPU: r.cpu,
+		Sockets: r.sockets, Configuration: files.status, CPU: r.cpu, Memory: r.memory,
 	})
 	if err != nil {
 		return 1, err
@@ -266,11 +269,19 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 // path does not allocate.
 const gcPercent = 75
 
-// tuneMemory applies gcPercent unless GOGC is set in the environment.
-func tuneMemory() {
+// tuneMemory applies gcPercent and Go's memory limit, unless the environment sets GOGC or GOMEMLIMIT. It returns the limit that the
+// agent divides among its caches.
+func tuneMemory() memory.Limit {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
+	limit := memory.LimitFor(memory.Allowed(os.DirFS("/")))
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(int64(limit))
+	} else if given := debug.SetMemoryLimit(-1); given < math.MaxInt64 { // "off" leaves the caches to the machine
+		limit = memory.Limit(max(given, 1))
+	}
+	return limit
 }
 
 // openMetrics creates the metrics registry and installs it as the global go-metrics sink,

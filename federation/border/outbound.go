@@ -8,6 +8,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
@@ -75,7 +76,7 @@ func borrow(ctx context.Context, next rpc.Caller, token, operation string, in, o
 		return err
 	}
 	defer removeSecrets(out)
-	return next.Call(ctx, operation, rpc.WithToken(in, token), out)
+	return next.Call(rpc.Amending(ctx, out, func() { removeSecrets(out) }), operation, rpc.WithToken(in, token), out)
 }
 
 // toHub checks the token before a call leaves a branch, because the hub checks only the certificate.
@@ -116,7 +117,7 @@ func (g *Gate) toBranch(branch string, conn rpc.Caller) callerFunc {
 		if err := requestToBranch(in); err != nil {
 			return err
 		}
-		if err := conn.Call(ctx, operation, in, out); err != nil {
+		if err := conn.Call(memory.OfBranch(ctx), operation, in, out); err != nil {
 			return err
 		}
 		return replyFromBranch(out)

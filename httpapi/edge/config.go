@@ -2,9 +2,11 @@ package edge
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/memory"
 	"consul.internal/rpc"
 )
 
@@ -46,6 +48,10 @@ type Base struct {
 	Guard Guard
 	// ReviewTokens checks the permissions of the agent's own tokens; nil without ACLs.
 	ReviewTokens func(context.Context) (*acl.Review, error)
+	// Memory admits the large responses. It is optional.
+	Memory *memory.Replies
+
+	compressors sync.Pool // of *gzip.Writer
 }
 
 // DefaultAllow reports whether acl.default_policy is allow, or ACLs are off.

@@ -1,15 +1,20 @@
 package edge
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"reflect"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/memo"
+	"consul.internal/internal/memory"
 )
 
 // EncodedResponse is a response that is encoded once, however many requests return it.
@@ -19,6 +24,10 @@ type EncodedResponse struct {
 
 	working          chan struct{} // held while a request encodes or compresses, or waits for the turn to do so
 	json, compressed atomic.Pointer[[]byte]
+
+	mu      sync.Mutex
+	readers int           // of a large response
+	share   *memory.Share // held while there are readers
 }
 
 // NewEncoded returns a response with the given JSON, which must not be changed.
@@ -36,18 +45,52 @@ func encodeLater(like any, value func() any) *EncodedResponse {
 // Empty reports whether the response is a list or an object without elements.
 func (e *EncodedResponse) Empty() bool { return e.value == nil && e.size <= len("[]") }
 
-// JSON returns the encoded response. The result is shared and must not be changed.
-func (e *EncodedResponse) JSON(ctx context.Context) ([]byte, error) {
-	return e.once(ctx, &e.json, e.size, func() ([]byte, error) { return json.Marshal(e.value()) })
+// plain returns the value to encode.
+func (e *EncodedResponse) plain() any {
+	if e.value == nil {
+		return json.RawMessage(*e.json.Load())
+	}
+	return e.value()
 }
 
-// Compressed is like JSON, but returns what compress makes of the encoded response. Only the first call runs compress.
-func (e *EncodedResponse) Compressed(ctx context.Context, compress func([]byte) []byte) ([]byte, error) {
-	body, err := e.JSON(ctx)
-	if err != nil {
-		return nil, err
+// errNoRoom says that a list must be sent in parts.
+var errNoRoom = errors.New("the list is too long to be kept as a whole")
+
+// JSON returns the encoded response, which is shared and must not be changed. It returns errNoRoom instead of encoding a list of more than
+// room bytes.
+func (e *EncodedResponse) JSON(ctx context.Context, room int) ([]byte, error) {
+	if e.json.Load() == nil && e.size > room {
+		return nil, errNoRoom
 	}
-	return e.once(ctx, &e.compressed, len(body), func() ([]byte, error) { return compress(body), nil })
+	return e.once(ctx, &e.json, e.size, func() ([]byte, error) {
+		v := e.value()
+		l, ok := asList(v)
+		if !ok || e.size < cpu.Long {
+			return json.Marshal(v)
+		}
+		b := bytes.NewBuffer(make([]byte, 0, e.size))
+		if err := l.encode(b, room, true, false); err != nil || !l.done() { // the estimate may have been too low
+			return nil, cmp.Or(err, errNoRoom)
+		}
+		return append(b.Bytes(), closing(false)...), nil
+	})
+}
+
+// hold charges the JSON to a budget until release is called. It is charged once for all its readers, to the share of the first.
+func (e *EncodedResponse) hold(share *memory.Share, bytes int) (release func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.readers++; e.readers == 1 {
+		e.share = share
+		share.Set(bytes)
+	}
+	return func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if e.readers--; e.readers == 0 {
+			e.share.Release()
+		}
+	}
 }
 
 // once returns the bytes in kept, and first has one request produce them. The others wait without a turn. If that request is

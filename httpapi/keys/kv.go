@@ -36,20 +36,20 @@ func (s keyAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 
 func (s keyAPI) get(w http.ResponseWriter, r *http.Request, key string) (any, error) {
 	one, list, err := s.requestOf(r, key)
-	var out *rpc.EntriesReply
+	entries := func(out *rpc.EntriesReply) (any, error) { return s.entries(w, r, out) }
 	switch {
 	case err != nil:
+		return nil, err
 	case one != nil:
-		out, err = read(s.Base, w, r, rpc.KeyGet, one)
+		out, err := read(s.Base, w, r, rpc.KeyGet, one)
+		if err != nil {
+			return nil, err
+		}
+		return entries(out)
 	case edge.Has(r, "keys"):
 		return s.names(w, r, list)
-	default:
-		out, err = read(s.Base, w, r, rpc.KeyList, list)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return s.entries(w, r, out)
+	return readList(s.Base, w, r, rpc.KeyList, list, entries)
 }
 
 // requestOf returns the request for one key, or else the one for a prefix. It is a function of its own, so that its large frame is not
@@ -82,14 +82,12 @@ func (s keyAPI) entries(w http.ResponseWriter, r *http.Request, out *rpc.Entries
 }
 
 func (s keyAPI) names(w http.ResponseWriter, r *http.Request, in *rpc.KeyListRequest) (any, error) {
-	out, err := read(s.Base, w, r, rpc.KeyNames, in)
-	if err != nil {
-		return nil, err
-	}
-	if len(out.Names) == 0 && in.Prefix != "" {
-		return missing(w)
-	}
-	return edge.List(out.Names), nil
+	return readList(s.Base, w, r, rpc.KeyNames, in, func(out *rpc.KeyNamesReply) (any, error) {
+		if len(out.Names) == 0 && in.Prefix != "" {
+			return missing(w)
+		}
+		return edge.List(out.Names), nil
+	})
 }
 
 // missing sends a 404 response. It keeps the index header, so that clients can block until the

@@ -43,3 +43,12 @@ func read[Req, Resp any, P edge.Reply[Resp]](b *edge.Base, w http.ResponseWriter
 	w.Header().Del("X-Consul-Effective-Consistency")
 	return out, err
 }
+
+// readList is to edge.ReadList what read is to edge.Read.
+func readList[Req, Resp any, P edge.Reply[Resp]](b *edge.Base, w http.ResponseWriter, r *http.Request,
+	m rpc.Method[Req, Resp], in *Req, respond func(*Resp) (any, error)) (any, error) {
+	return edge.ReadList[Req, Resp, P](w, r, b, m, in, func(out *Resp) (any, error) {
+		w.Header().Del("X-Consul-Effective-Consistency")
+		return respond(out)
+	})
+}

@@ -178,9 +178,6 @@ func (s sessionAPI) sessions(w http.ResponseWriter, r *http.Request, node string
 	if err != nil {
 		return nil, err
 	}
-	out, err := read(s.Base, w, r, rpc.SessionList, &rpc.SessionListRequest{ReadOptions: opts, Node: node})
-	if err != nil {
-		return nil, err
-	}
-	return edge.List(out.Sessions), nil
+	in := &rpc.SessionListRequest{ReadOptions: opts, Node: node}
+	return readList(s.Base, w, r, rpc.SessionList, in, func(out *rpc.SessionsReply) (any, error) { return edge.List(out.Sessions), nil })
 }

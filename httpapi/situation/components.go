@@ -84,6 +84,8 @@ func Components() []Component {
 			read: (*reportBuilder).overload},
 		{Source: Machine, topic: "gossip", What: "the gossip key", read: (*reportBuilder).exposure},
 		{Source: Machine, topic: "agent", What: "the load of the API", read: (*reportBuilder).turns},
+		{Source: Agent, topic: "memory", What: "the agent's memory", title: "This agent lacks memory", read: (*reportBuilder).shortages,
+			everyName: true},
 		{Source: Machine, topic: "enrolment", What: "the enrolment", title: "The enrolment has a problem", read: (*reportBuilder).enrolment},
 		{Source: Leader, topic: "enrolment", What: "the invitations", title: "New machines cannot enrol", read: (*reportBuilder).outlook},
 		{Source: Agent, topic: "tokens", What: "the agent's tokens", title: "A token of this agent is refused", read: (*reportBuilder).tokens},
@@ -169,6 +171,13 @@ func (r *reportBuilder) exposure(context.Context) (condition.Reporter, error) {
 		return condition.List{}, nil
 	}
 	return r.Exposure(), nil
+}
+
+func (r *reportBuilder) shortages(context.Context) (condition.Reporter, error) {
+	if r.Shortages == nil {
+		return condition.List{}, nil
+	}
+	return r.Shortages(), nil
 }
 
 func (r *reportBuilder) fullCopies(context.Context) (condition.Reporter, error) {

@@ -53,6 +53,7 @@ type Reader struct {
 
 	ParseName     func(string) authdns.Name      // nil if DNS is off
 	Exposure      func() condition.List          // nil if nothing is reported
+	Shortages     func() condition.List          // nil if nothing is reported
 	CPU           *cpu.Limiter                   // nil if nothing is limited
 	Traffic       func() observe.Traffic         // nil if DNS is off
 	Configuration func() condition.Configuration // nil if the agent has no command line

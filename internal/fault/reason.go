@@ -32,6 +32,8 @@ const (
 	UnknownQuery Reason = "unknown-query"
 	// UnknownOperation means that the server's release does not support the RPC.
 	UnknownOperation Reason = "unknown-operation"
+	// TooLarge means that a request or its reply exceeds a limit on size.
+	TooLarge Reason = "too-large"
 )
 
 // Error makes a Reason usable as the target of errors.Is.

@@ -23,7 +23,7 @@ type Plan struct {
 	PackedAnswers int // the fast path of DNS
 	CachedReplies int // the replies to ?cached
 	Tokens        int // what a server knows of the tokens of the primary datacenter
-	Replies       int // large replies in progress; see Budgets
+	Replies       int // large replies in progress; see Replies
 	LargestReply  int // one reply that cannot be passed on in parts
 }
 

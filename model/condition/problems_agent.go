@@ -8,7 +8,8 @@ func agentGroup() Group {
 		FileHidden, FileUnreadable, PathOutsideSandbox, PathUnwritable, AgentStopped, NotSetUp, AgentLeaving, AgentSilent,
 		AgentError, OtherAgent, AgentNamedDifferently, ConfigurationNotFound, ConfigurationInvalid, ConfigurationWarning,
 		FileSkipped, ReloadFails, ReloadNeeded, RestartNeeded, DataNotOnVolume, FewOpenFiles, AgentOutdated, AgentUnsupported, ServersOutdated,
-		CheckSandboxed, RegistrationsUnreadable, RequestsWait, Unchecked, MoreFindings,
+		CheckSandboxed, RegistrationsUnreadable, RequestsWait, NameTooLarge, NamesEvicted, MessageTooLarge,
+		Unchecked, MoreFindings,
 	}}
 }
 
@@ -22,6 +23,21 @@ var (
 		Code: "requests-wait", Topic: "agent", Severity: Advice,
 		Meaning: "Long requests have waited for a second or more for the agent's CPU in the last 5 minutes. DNS does not wait behind them.",
 		Remedy:  do("let programs ask for shorter lists, or ask less often; or give this machine more cores"),
+	}
+	NameTooLarge = Problem{
+		Code: "name-too-large", Topic: "memory", Severity: Degraded,
+		Meaning: "One name is larger than the agent's whole memory for names, so DNS answers it with SERVFAIL.",
+		Remedy:  do("allow the agent more memory and restart it, or shorten the output of the service's checks with output_max_size"),
+	}
+	NamesEvicted = Problem{
+		Code: "names-evicted", Topic: "memory", Severity: Degraded,
+		Meaning: "The agent has dropped names that were in use in the last 15 minutes. It could not answer them in an outage.",
+		Remedy:  do("allow the agent more memory and restart it, or spread the lookups over more agents"),
+	}
+	MessageTooLarge = Problem{
+		Code: "message-too-large", Topic: "memory", Severity: Advice,
+		Meaning: "The agent has refused a request or a reply for its size in the last 15 minutes.",
+		Remedy:  do(`raise the limit that the message names; see "Memory" in docs/reference/ports-and-sizing.md`),
 	}
 	UnitFails = Problem{
 		Code: "unit-fails", Topic: "agent", Severity: Degraded,

@@ -129,11 +129,12 @@ type estimate struct {
 	limit uint64
 }
 
-// check returns an error if data does not match type t or would decode to far more memory than
-// its encoded size. It does not perform all of the decoder's checks.
-func (s *shapes) check(data []byte, t reflect.Type) error {
+// check returns the memory that the decoded form of data takes beside its texts. It returns an error if data does not match type t or
+// would decode to far more memory than its encoded size. It does not perform all of the decoder's checks.
+func (s *shapes) check(data []byte, t reflect.Type) (cost uint64, err error) {
 	v := estimate{data: data, limit: uint64(len(data))*costPerByte + costFree}
-	return v.item(s.of(t), maxNesting)
+	err = v.item(s.of(t), maxNesting)
+	return v.cost, err
 }
 
 // head reads the first bytes of an item: its major type and its argument.

@@ -1,7 +1,9 @@
 package remote
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"reflect"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"consul.internal/internal/cpu"
+	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 )
 
@@ -48,6 +51,10 @@ type incomingMessage struct {
 	pieces     []byte                    // what has arrived of a large message
 	from       *Conn                     // is told of each piece; nil at a server
 	incomplete bool                      // see receiveWhole
+
+	receiver *receiver // bounds the memory of a call's reply; nil for other messages
+	isHead   bool      // the parts of a list follow
+	isPart   bool      // the message continues the list of the receiver's reply
 }
 
 // encode sets msg.encoded, unless that has been done.
@@ -76,7 +83,7 @@ func (c grpcCodec) Marshal(v any) (mem.BufferSlice, error) {
 func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	r, ok := v.(*incomingMessage)
 	if !ok {
-		return c.decode(data, v)
+		return c.decode(data, &incomingMessage{body: v})
 	}
 	if r.notice != nil && data.Len() == noticeSize {
 		if grace, ok := parseNotice(data.Materialize()); ok {
@@ -94,17 +101,35 @@ func (c grpcCodec) Unmarshal(data mem.BufferSlice, v any) error {
 		cpu.Pace(r.call)
 	}
 	if !r.read {
-		r.err = c.decode(data, r.body)
+		r.err = c.decode(data, r)
 		return nil
 	}
-	return cpu.Run(r.call, data.Len()*cpu.Decoding, func() { r.err = c.decode(data, r.body) })
+	return cpu.Run(r.call, data.Len()*cpu.Decoding, func() { r.err = c.decode(data, r) })
 }
 
-// decode replaces the value that v points to. A repeated call may find the reply of an earlier attempt there, whose connection broke
+// decode replaces the body of a message. A repeated call may find the reply of an earlier attempt there, whose connection broke
 // before the call ended. The decoder would keep the fields that the new reply omits.
-func (c grpcCodec) decode(data mem.BufferSlice, v any) error {
-	reflect.ValueOf(v).Elem().SetZero()
+func (c grpcCodec) decode(data mem.BufferSlice, into *incomingMessage) error {
 	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buf.Free()
-	return c.Decode(buf.ReadOnlyData(), v)
+	encoded, r := buf.ReadOnlyData(), into.receiver
+	if into.isPart {
+		return r.out.(rpc.Listing).List().Append(func(items any) error { return r.decode(into.call, c, encoded, items, true) })
+	}
+	reflect.ValueOf(into.body).Elem().SetZero()
+	if r == nil {
+		return c.Decode(encoded, into.body)
+	}
+	if _, isList := into.body.(rpc.Listing); isList {
+		encoded, into.isHead = bytes.CutPrefix(encoded, []byte{headMark})
+	}
+	return r.decode(into.call, c, encoded, into.body, false)
+}
+
+// errEncoding explains an error of the encoder, and returns nil for nil.
+func errEncoding(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("reply cannot be encoded: %w", err)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/memory"
 	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
@@ -20,7 +21,7 @@ const (
 	// in which every byte is escaped.
 	maxTrailer = 3*maxText + maxHeader
 	// maxStreams is the maximum number of concurrent calls on one connection. Each blocking query
-	// that an agent forwards counts as one call.
+	// that an agent forwards counts as one call. A Conn stays below it; see maxCalls.
 	maxStreams = 4096
 	// streamWorkers is the number of goroutines that the server reuses for calls, because a new goroutine must grow its stack
 	// several times. It is not a limit: while all workers are busy, for example with blocking queries, a call gets a new goroutine.
@@ -85,7 +86,9 @@ type ServerDeps struct {
 	// Permit returns an error if the peer of c may not call the operation.
 	Permit func(c net.Conn, operation string) error
 	// CPU gives the calls their turns. Nil limits nothing.
-	CPU    *cpu.Limiter
+	CPU *cpu.Limiter
+	// Memory admits the large replies. Nil gives the server budgets of its own.
+	Memory *memory.Replies
 	Logger *zap.Logger
 }
 
@@ -102,4 +105,6 @@ type ConnConfig struct {
 	// Extends reports whether the server knows the two deadlines of a call, and paced connections. Release 0.7.0 would share out the
 	// later deadline among the servers that it forwards to. Nil means no.
 	Extends func() bool
+	// Memory admits the large replies. Nil gives the Conn budgets of its own.
+	Memory *memory.Replies
 }

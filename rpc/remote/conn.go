@@ -46,6 +46,8 @@ type Conn struct {
 	proven  time.Time      // when a liveness check last saw incoming data; reset by each new call except pings
 	retired bool
 	closed  bool
+
+	overflow *Conn // takes the calls for which this connection has no stream; see reserve
 }
 
 var _ interface {
@@ -67,6 +69,7 @@ func NewConn(cfg ConnConfig) (*Conn, error) {
 	if cfg.Trip != nil {
 		pauses.MaxDelay, connect = backoffWAN, connectWAN
 	}
+	cfg.Memory = cfg.Memory.OrDefault()
 	c := &Conn{cfg: cfg, sender: newPacedSender(encoding)}
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.options = []grpc.DialOption{
@@ -118,15 +121,30 @@ func (c *Conn) dropUnused() bool {
 
 func (c *Conn) Addr() string { return c.cfg.Addr }
 
-// Call implements rpc.Caller. It sends the request to the server once and never retries.
+// Call implements rpc.Caller. It never retries after a failure, but repeats a read whose reply has lacked memory.
 func (c *Conn) Call(ctx context.Context, method string, in, out any) error {
-	channel := c.begin(method != pingMethod)
-	defer c.end()
-	req, rep := &outgoingMessage{body: in}, &incomingMessage{body: out, from: c, call: ctx, read: rpc.ReadOf(in) != nil}
+	r := &receiver{replies: c.cfg.Memory, method: method, out: out, outlet: rpc.OutletFor(ctx, out), isRead: rpc.ReadOf(in) != nil}
+	return r.receive(ctx, in, func(in any, has room) error {
+		limit := maxCalls
+		if r.isRead && rpc.ReadOf(in).MinIndex > 0 {
+			limit = maxBlocking
+		}
+		on, channel, err := c.reserve(limit)
+		if err != nil {
+			return err
+		}
+		defer on.end()
+		return on.attempt(ctx, channel, method, has, in, &incomingMessage{body: out, from: on, call: ctx, read: r.isRead, receiver: r})
+	})
+}
+
+// attempt sends a request once.
+func (c *Conn) attempt(ctx context.Context, channel *grpc.ClientConn, method string, has room, in any, rep *incomingMessage) error {
+	req := &outgoingMessage{body: in}
 	err := c.awaitConnection(ctx, channel)
 	began := time.Now()
 	if err == nil {
-		err = c.invoke(outgoing(ctx), channel, pathPrefix+method, req, rep)
+		err = c.invoke(outgoing(ctx), channel, pathPrefix+method, has, req, rep)
 	}
 	if err == nil && rep.err == nil {
 		if method == pingMethod {
@@ -143,6 +161,8 @@ func (c *Conn) explain(ctx context.Context, err error, req *outgoingMessage, rep
 	switch {
 	case req.err != nil:
 		return fault.Newf(fault.Invalid, "could not encode a request to server %s: %w", c.cfg.Addr, req.err)
+	case errors.Is(rep.err, errOutgrown), fault.Of(rep.err) != "", rep.err != nil && rep.receiver != nil && rep.receiver.passed:
+		return rep.err
 	case rep.err != nil:
 		return fmt.Errorf("reply of server %s cannot be decoded: %w", c.cfg.Addr, rep.err)
 	}
@@ -150,17 +170,20 @@ func (c *Conn) explain(ctx context.Context, err error, req *outgoingMessage, rep
 		return said
 	}
 	if st := status.Convert(err); st.Code() == codes.ResourceExhausted && ctx.Err() == nil {
-		return fault.Newf(fault.Invalid, "the request or its reply is too large for a call between agents; divide it: %s", st.Message())
+		return c.cfg.Memory.Refuse("the request or its reply is too large for a call between agents; divide it: %s", st.Message())
 	}
 	return newLostError(ctx, c.cfg.Addr, req.sent, err)
 }
 
 // Stream opens a stream. It implements rpc.Streamer.
 func (c *Conn) Stream(ctx context.Context, name string) (rpc.Stream, error) {
-	channel := c.begin(true)
+	c, channel, err := c.reserve(maxCalls)
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var s grpc.ClientStream
-	err := c.awaitConnection(ctx, channel)
+	err = c.awaitConnection(ctx, channel)
 	if err == nil {
 		s, err = channel.NewStream(outgoing(ctx), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, pathPrefix+name)
 	}
@@ -178,30 +201,37 @@ func (c *Conn) Stream(ctx context.Context, name string) (rpc.Stream, error) {
 
 // Ping checks that the server answers.
 func (c *Conn) Ping(ctx context.Context) error {
-	return c.Call(ctx, pingMethod, &rpc.Empty{}, new(rpc.Empty))
+	channel := c.begin(false)
+	defer c.end()
+	return c.attempt(ctx, channel, pingMethod, roomSmall, &rpc.Empty{}, &incomingMessage{body: new(rpc.Empty), from: c, call: ctx})
 }
 
-// Retire closes the Conn as soon as it has no open calls.
+// Retire closes each connection of the Conn as soon as it has no open calls.
 func (c *Conn) Retire() {
-	c.mu.Lock()
-	c.retired = true
-	idle := c.calls == 0
-	c.mu.Unlock()
-	if idle {
-		c.Abort()
-	}
+	c.each(func(c *Conn) {
+		c.mu.Lock()
+		c.retired = true
+		idle := c.calls == 0
+		c.mu.Unlock()
+		if idle {
+			c.abort()
+		}
+	})
 }
 
 // Close ends all calls and streams, and waits for liveness checks. Later calls fail as
 // Unavailable.
 func (c *Conn) Close() error {
 	c.Abort()
-	c.wg.Wait()
+	c.each(func(c *Conn) { c.wg.Wait() })
 	return nil
 }
 
 // Abort ends all calls and streams without waiting.
-func (c *Conn) Abort() {
+func (c *Conn) Abort() { c.each((*Conn).abort) }
+
+// abort is like Abort for one connection.
+func (c *Conn) abort() {
 	c.mu.Lock()
 	already, channel := c.closed, c.channel
 	c.closed = true
@@ -218,7 +248,11 @@ func (c *Conn) Abort() {
 
 // Closed reports whether the Conn is closed, by Close or after Retire.
 func (c *Conn) Closed() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.closed
+	closed := true
+	c.each(func(c *Conn) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		closed = closed && c.closed
+	})
+	return closed
 }

@@ -42,21 +42,22 @@ type untilLatest struct {
 func (u untilLatest) Deadline() (time.Time, bool) { return u.latest, true }
 
 // invoke is like ClientConn.Invoke, but moves the deadline of ctx as the server says.
-func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string, req *outgoingMessage, rep *incomingMessage) error {
-	ctx = metadata.AppendToOutgoingContext(ctx, classHeader, cpu.ClassOf(ctx).String())
+func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string, has room, req *outgoingMessage, rep *incomingMessage) error {
+	ctx = metadata.AppendToOutgoingContext(ctx, classHeader, cpu.ClassOf(ctx).String(), roomHeader, string(has))
 	at, latest, _ := deadline.Of(ctx)
 	movable := at.Before(latest) && c.extends()
-	if !movable && c.cfg.Trip == nil { // neither notices nor pieces can come
+	if !movable && c.cfg.Trip == nil && has == roomSmall { // the reply is one message
 		return channel.Invoke(ctx, path, req, rep, grpc.Trailer(&rep.trailer))
 	}
 	if err := c.sender.codec.encode(req); err != nil {
 		return err
 	}
-	wire := ctx
+	wire, cancel := context.WithCancel(ctx) // ends a reply that is not read to its end
+	defer cancel()
 	if movable {
 		slack := c.slack()
 		timeout := max(time.Until(at)-slack, time.Until(at)/4) // the slack is for the path, but dialing may have used some of it
-		wire = untilLatest{metadata.AppendToOutgoingContext(ctx, timeoutHeader, strconv.FormatInt(timeout.Microseconds(), 10)), latest}
+		wire = untilLatest{metadata.AppendToOutgoingContext(wire, timeoutHeader, strconv.FormatInt(timeout.Microseconds(), 10)), latest}
 		rep.notice = func(grace time.Duration) { deadline.Prolong(ctx, slack+min(grace, deadline.Unlimited)) }
 	}
 	kind := &grpc.StreamDesc{ServerStreams: true, ClientStreams: needsPieces(req.encoded)}
@@ -71,8 +72,12 @@ func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string
 		return err
 	}
 	_ = s.CloseSend() // never fails
-	if err := receiveWhole(s, rep); err != nil {
+	if err := receiveWhole(s, rep); err != nil || rep.err != nil {
 		return err
+	}
+	if rep.isHead {
+		deadline.Extend(ctx)
+		return rep.receiver.receiveParts(s, rep)
 	}
 	for err == nil { // gRPC releases the stream when its trailer has been read
 		err = s.RecvMsg(&incomingMessage{body: new(struct{})})
@@ -109,24 +114,24 @@ func (n *notifier) send(grace time.Duration) {
 	}
 }
 
-// withCallDeadline returns a context with the deadlines of an incoming call. The caller calls done before it sends the reply.
-func withCallDeadline(ctx context.Context, ss grpc.ServerStream) (_ context.Context, done func()) {
+// withCallDeadline returns a context with the deadlines of an incoming call. The caller calls hush before it sends the reply, and
+// cancel afterwards.
+func withCallDeadline(ctx context.Context, ss grpc.ServerStream) (_ context.Context, hush, cancel func()) {
 	values := metadata.ValueFromIncomingContext(ctx, timeoutHeader)
 	latest, ok := ctx.Deadline()
 	if len(values) == 0 || !ok {
-		return ctx, func() {}
+		return ctx, func() {}, func() {}
 	}
 	micros, err := strconv.ParseInt(values[0], 10, 40) // larger values would overflow a Duration
 	if err != nil {
-		return ctx, func() {}
+		return ctx, func() {}, func() {}
 	}
 	n := &notifier{stream: ss}
 	bounded := deadline.With(ctx, time.Now().Add(time.Duration(micros)*time.Microsecond), latest)
 	bounded.OnProlong = n.send
 	return bounded, func() {
-		bounded.Cancel()
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.stream = nil
-	}
+	}, bounded.Cancel
 }

@@ -139,14 +139,11 @@ func TestMessagesInPieces(t *testing.T) {
 				t.Fatalf("a stream returned other bytes than the %d that were sent, and the error %v", size, err)
 			}
 		}
-		for _, m := range []rpc.Method[thing, thing]{echo, large} {
-			in := &thing{}
-			if m.Name == echo.Name {
-				in.Bytes = make([]byte, 9<<20)
-			}
-			if _, err := rpc.Call(t.Context(), p.conn, m, in); fault.Of(err) != fault.Invalid {
-				t.Errorf("%s with 9 MB returned %q %v, want it refused as invalid", m.Name, fault.Of(err), err)
-			}
+		if _, err := rpc.Call(t.Context(), p.conn, echo, &thing{Bytes: make([]byte, 9<<20)}); fault.Of(err) != fault.Invalid {
+			t.Errorf("a request of 9 MB returned %q %v, want it refused as invalid", fault.Of(err), err)
+		}
+		if out, err := rpc.Call(t.Context(), p.conn, large, &thing{}); err != nil || len(out.Bytes) != 9<<20 {
+			t.Errorf("a reply of 9 MB has not arrived whole: %v", err)
 		}
 	})
 }

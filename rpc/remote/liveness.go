@@ -46,6 +46,10 @@ func (l *monitoredConn) abandon() {
 func (c *Conn) begin(doubt bool) *grpc.ClientConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.beginLocked(doubt)
+}
+
+func (c *Conn) beginLocked(doubt bool) *grpc.ClientConn {
 	c.calls++
 	if doubt {
 		c.fresh, c.proven = true, time.Time{}
@@ -67,7 +71,7 @@ func (c *Conn) end() {
 	last := c.calls == 0 && c.retired
 	c.mu.Unlock()
 	if last {
-		c.Abort()
+		c.abort()
 	}
 }
 

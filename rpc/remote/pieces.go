@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,21 @@ const (
 	pieceMark     = 0xfd
 	lastPieceMark = 0xfe
 )
+
+// pacedPiece is the size of a piece on a paced connection.
+const pacedPiece = pace.Piece
+
+// piecesOf cuts a message into pieces of size bytes, and marks them.
+func piecesOf(encoded []byte, size int) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for ; len(encoded) > size; encoded = encoded[size:] {
+			if !yield(slices.Concat([]byte{pieceMark}, encoded[:size])) {
+				return
+			}
+		}
+		yield(slices.Concat([]byte{lastPieceMark}, encoded))
+	}
+}
 
 // medium is the size from which a message waits for its turn. gRPC does not report the end of buffers up to 1 KB.
 const medium = 2 << 10
@@ -73,15 +89,13 @@ func (p *pacedSender) send(s messageStream, msg *outgoingMessage, progress func(
 		return p.sendInTurn(s, msg)
 	}
 	msg.sent = true
-	for rest := msg.encoded; ; rest = rest[pace.Piece:] {
-		if len(rest) <= pace.Piece {
-			return p.send(s, &outgoingMessage{encoded: slices.Concat([]byte{lastPieceMark}, rest)}, nil)
-		}
+	for piece := range piecesOf(msg.encoded, pacedPiece) {
 		progress()
-		if err := p.sendInTurn(s, &outgoingMessage{encoded: slices.Concat([]byte{pieceMark}, rest[:pace.Piece])}); err != nil {
+		if err := p.send(s, &outgoingMessage{encoded: piece}, nil); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // sendInTurn sends msg, and waits until gRPC has written it. A stream whose receiver does not read loses its turn after behindPieces.
@@ -129,10 +143,16 @@ func (r *incomingMessage) join(data mem.BufferSlice) (_ mem.BufferSlice, whole b
 	if data.CopyTo(mark[:]); mark[0] != pieceMark && mark[0] != lastPieceMark {
 		return data, true
 	}
-	if r.pieces = append(r.pieces, data.Materialize()[1:]...); len(r.pieces) > codec.MaxMessage {
-		r.err, r.incomplete = fmt.Errorf("it is larger than %d bytes", codec.MaxMessage), false
+	if size := len(r.pieces) + data.Len() - 1; r.receiver != nil {
+		r.err = r.receiver.admit(r.call, size, 2*size, r.isPart) // its decoded form takes at least as much again
+	} else if size > codec.MaxMessage {
+		r.err = fmt.Errorf("it is larger than %d bytes", codec.MaxMessage)
+	}
+	if r.err != nil {
+		r.incomplete = false
 		return nil, false
 	}
+	r.pieces = append(r.pieces, data.Materialize()[1:]...)
 	return mem.BufferSlice{mem.SliceBuffer(r.pieces)}, mark[0] == lastPieceMark
 }
 

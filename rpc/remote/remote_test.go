@@ -98,12 +98,14 @@ func TestErrors(t *testing.T) {
 			"panic":             {p.conn.Call(t.Context(), crash.Name, &thing{}, &rpc.Empty{}), ""},
 			"wrong request":     {p.conn.Call(t.Context(), echo.Name, &struct{ Text int }{7}, &thing{}), fault.Invalid},
 			"request too large": {p.conn.Call(t.Context(), echo.Name, &thing{Bytes: make([]byte, 9<<20)}, &thing{}), fault.Invalid},
-			"reply too large":   {p.conn.Call(t.Context(), large.Name, &thing{}, &thing{}), fault.Invalid},
 			"not to be encoded": {p.conn.Call(t.Context(), echo.Name, &thing{Free: map[string]any{"c": make(chan int)}}, &thing{}), fault.Invalid},
 		} {
 			if tt.err == nil || fault.Of(tt.err) != tt.want || remote.Lost(tt.err) {
 				t.Errorf("%s: %q %v, want the kind %q", name, fault.Of(tt.err), tt.err, tt.want)
 			}
+		}
+		if out, err := rpc.Call(t.Context(), p.conn, large, &thing{}); err != nil || len(out.Bytes) != 9<<20 {
+			t.Errorf("the reply of 9 MiB to a write: %v", err)
 		}
 		if _, err := rpc.Call(t.Context(), p.conn, echo, &thing{Text: "still there"}); err != nil {
 			t.Error(err)

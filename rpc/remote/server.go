@@ -10,9 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"consul.internal/internal/cpu"
-	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 	"go.uber.org/zap"
@@ -42,6 +41,7 @@ func NewServer(deps ServerDeps) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("rpc/remote: %w", err)
 	}
+	deps.Memory = deps.Memory.OrDefault()
 	s := &Server{deps: deps, codec: c}
 	s.grpc = grpc.NewServer(
 		grpc.Creds(connCredentials{insecure.NewCredentials(), c}),
@@ -121,32 +121,13 @@ func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operatio
 	if err := s.deps.Permit(infoOf(ss.Context()).conn, op.Name); err != nil {
 		return err
 	}
-	reply, err := s.perform(ctx, ss, op, in.body)
-	if err != nil {
-		return err
-	}
-	return sendMessage(ss, reply)
-}
-
-// perform passes a call to the Handler, and returns the reply.
-func (s *Server) perform(ctx context.Context, ss grpc.ServerStream, op rpc.Operation, in any) (*outgoingMessage, error) {
-	ctx, done := withCallDeadline(ctx, ss)
-	defer done()
-	ctx = s.deps.CPU.Admit(ctx, callClass(ctx, op.Name, in))
-	reply := &outgoingMessage{body: op.NewOut()}
-	if err := s.deps.Handler.Call(ctx, op.Name, in, reply.body); err != nil {
-		return nil, err
-	}
-	encode := func() { _ = s.codec.encode(reply) } // after an error, sendMessage tries again and reports it
-	if rpc.ReadOf(in) == nil {
-		encode() // a write has happened, so its reply must not wait
-	} else if err := cpu.Run(ctx, cpu.SizeOf(reply.body), encode); err != nil {
-		return nil, err
-	}
-	if infoOf(ss.Context()).sender.takesLong(reply.encoded) {
-		deadline.Extend(ctx)
-	}
-	return reply, nil
+	ctx, hush, cancel := withCallDeadline(ctx, ss)
+	defer cancel()
+	defer hush()
+	account := memory.NewAccount(s.deps.CPU.Admit(ctx, callClass(ctx, op.Name, in.body)), Hop(ctx))
+	defer account.Close()
+	r := &replier{Server: s, stream: ss, op: op, out: op.NewOut(), room: roomOf(ctx), hush: hush}
+	return r.serve(account, in.body)
 }
 
 func ping(ss grpc.ServerStream) error {
@@ -182,7 +163,7 @@ func sendMessage(ss grpc.ServerStream, msg *outgoingMessage) error {
 	case err == nil:
 		return nil
 	case msg.err != nil:
-		return fmt.Errorf("reply cannot be encoded: %w", msg.err)
+		return errEncoding(msg.err)
 	case ss.Context().Err() != nil:
 		return fault.With(fault.Unavailable, context.Cause(ss.Context()))
 	default:

@@ -1,6 +1,7 @@
 package datacenters
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -23,6 +24,7 @@ const (
 type Agent struct {
 	Server    bool
 	ACL       bool
+	Bytes     int           // memory for the names that were asked for; 0 keeps the default
 	Token     func() string // returns the DNS token
 	LostAfter time.Duration // how long a remote datacenter may be stale before failover skips it
 	// MayShare and Blocked are copied to view.MirrorConfig. Only servers use them.
@@ -46,6 +48,7 @@ func (a Agent) NewBudget() *view.Budget { return view.NewBudget(a.Limits()) }
 // Limits returns the limits of that Budget.
 func (a Agent) Limits() view.BudgetConfig {
 	limits := view.DefaultBudgetConfig()
+	limits.Bytes = cmp.Or(a.Bytes, limits.Bytes)
 	if a.Server {
 		limits.Subscriptions, limits.Names = serverSubscriptions, serverSubscriptions
 	}

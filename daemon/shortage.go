@@ -1,0 +1,25 @@
+package daemon
+
+import (
+	"fmt"
+	"time"
+
+	"consul.internal/model/condition"
+)
+
+// shortages reports what has recently not fitted into the agent's memory.
+func (d *Daemon) shortages() (l condition.List) {
+	names := d.views.budget.Shortage()
+	size := fmt.Sprintf("%d MiB", names.Limits.Bytes>>20)
+	for _, n := range names.Oversized {
+		l.Add(condition.NameTooLarge, "DNS cannot answer %s, which is larger than the %s that this agent has for names", n, size)
+	}
+	if names.Evicted > 0 {
+		l.Add(condition.NamesEvicted, "this agent keeps %d names in %s, so it has dropped names in use %d times, most recently %s",
+			names.Limits.Names, size, names.Evicted, names.Last)
+	}
+	if last, ok := d.memory.LastRefusal(); ok {
+		l.Add(condition.MessageTooLarge, "a call between agents was refused %s ago: %s", time.Since(last.At).Round(time.Second), last.Text)
+	}
+	return l
+}

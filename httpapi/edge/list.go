@@ -1,0 +1,168 @@
+package edge
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+
+	"consul.internal/internal/cpu"
+	"consul.internal/internal/memory"
+	"consul.internal/rpc"
+)
+
+// list is a slice whose items are encoded one by one.
+type list struct {
+	items reflect.Value
+	next  int // the first item that has not been encoded
+}
+
+// asList returns v as a list if its JSON is the array of its items.
+func asList(v any) (_ *list, ok bool) {
+	items := reflect.ValueOf(v)
+	if items.Kind() != reflect.Slice || items.IsNil() || items.Type().Elem().Kind() == reflect.Uint8 {
+		return nil, false
+	}
+	_, special := v.(json.Marshaler)
+	return &list{items: items}, !special
+}
+
+func (l *list) done() bool { return l.next == l.items.Len() }
+
+// encode appends items to b until that has size bytes. opens says that the first of them begins the array.
+func (l *list) encode(b *bytes.Buffer, size int, opens, pretty bool) error {
+	encoder := json.NewEncoder(b)
+	if pretty {
+		encoder.SetIndent(indent, indent)
+	}
+	for ; !l.done() && b.Len() < size; l.next, opens = l.next+1, false {
+		if opens {
+			b.WriteByte('[')
+		} else {
+			b.WriteByte(',')
+		}
+		if pretty {
+			b.WriteString("\n" + indent)
+		}
+		if err := encoder.Encode(l.items.Index(l.next).Addr().Interface()); err != nil {
+			return err
+		}
+		b.Truncate(b.Len() - len("\n"))
+	}
+	return nil
+}
+
+// closing returns the end of an array with items.
+func closing(pretty bool) string {
+	if pretty {
+		return "\n]\n"
+	}
+	return "]"
+}
+
+// sendList sends a list with items. A long one goes out in parts, so that its JSON is never in memory as a whole.
+func (p *response) sendList(l *list) error {
+	if err := p.encodePart(l); err != nil {
+		return err
+	}
+	if l.done() {
+		p.part.WriteString(closing(p.pretty))
+		return p.sendWhole(p.part.Bytes())
+	}
+	if err := p.reserve(memory.PartsShare); err != nil {
+		return err
+	}
+	err := p.writePart(p.share.Watch)
+	if err == nil {
+		err = p.writeItems(l, p.share.Watch)
+	}
+	return p.endList(err)
+}
+
+func (p *response) encodePart(l *list) (err error) {
+	if waitErr := cpu.Run(p.ctx, memory.Small, func() { err = l.encode(&p.part, memory.Small, !p.begun, p.pretty) }); waitErr != nil {
+		return waitErr
+	}
+	return err
+}
+
+func (p *response) writeItems(l *list, watch rpc.Watch) (err error) {
+	for err == nil && !l.done() {
+		if err = p.encodePart(l); err == nil {
+			err = p.writePart(watch)
+		}
+	}
+	return err
+}
+
+// writePart writes and empties p.part. The first call begins the response.
+func (p *response) writePart(watch rpc.Watch) error {
+	if !p.begun {
+		p.begun = true
+		p.writeHeader(p.mayZip)
+		if p.mayZip {
+			p.zip = p.compressor(&p.zipped)
+		}
+	}
+	defer p.part.Reset()
+	if p.zip == nil {
+		return p.write(p.part.Bytes(), watch)
+	}
+	defer p.zipped.Reset()
+	if err := cpu.Run(p.ctx, p.part.Len(), func() { _, _ = p.zip.Write(p.part.Bytes()) }); err != nil { // a buffer takes everything
+		return err
+	}
+	return p.write(p.zipped.Bytes(), watch)
+}
+
+// endList ends a list that has begun. A list that has failed gets no end, so that no client can take it for a complete one.
+func (p *response) endList(err error) error {
+	end := []byte(closing(p.pretty))
+	if p.zip != nil {
+		_, _ = p.zip.Write(end) // a buffer takes everything
+		p.endCompressor(p.zip)
+		end = p.zipped.Bytes()
+	}
+	if err == nil {
+		err = p.write(end, nil)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrBrokenOff, err)
+	}
+	return nil
+}
+
+// ReadList is like Read for an rpc.Listing, and returns what respond makes of the reply. If the reply does not fit into memory, respond
+// gets it part by part, and ReadList sends the results as one array. For a reply with items, respond must therefore return a slice
+// or an EncodedResponse of one, and treat each item by itself.
+func ReadList[Req, Resp any, P Reply[Resp]](w http.ResponseWriter, r *http.Request, b *Base, m rpc.Method[Req, Resp], in *Req,
+	respond func(*Resp) (any, error)) (any, error) {
+	out := new(Resp)
+	var p *response
+	pass := func(watch rpc.Watch) error {
+		if p == nil {
+			p = b.newResponse(w, r, http.StatusOK)
+			SetMeta(w, r, P(out).Meta())
+		}
+		v, err := respond(out)
+		if shared, ok := v.(*EncodedResponse); ok {
+			v = shared.plain()
+		}
+		l, ok := asList(v)
+		if err != nil || !ok {
+			return errors.Join(err, fmt.Errorf("a part of the reply to %s gives no list; please report this bug", m.Name))
+		}
+		return p.writeItems(l, watch)
+	}
+	err := b.Caller.Call(rpc.WithOutlet(r.Context(), &rpc.Outlet{Reply: out, Pass: pass}), m.Name, in, out)
+	switch {
+	case p != nil && p.begun:
+		return SentResponse{}, p.endList(err)
+	case err != nil:
+		return nil, Remote(err)
+	}
+	SetMeta(w, r, P(out).Meta())
+	return respond(out)
+}

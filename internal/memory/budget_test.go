@@ -1,0 +1,109 @@
+package memory
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"consul.internal/internal/cpu"
+)
+
+// waitFor starts a Wait, and returns a function that reports whether it has succeeded.
+func waitFor(t *testing.T, s *Share, bytes int) (granted func() bool) {
+	go func() { _ = s.Wait(t.Context(), bytes) }()
+	synctest.Wait()
+	return func() bool {
+		synctest.Wait()
+		return s.Bytes() == bytes
+	}
+}
+
+func reading(t *testing.T, hop int) context.Context {
+	return NewAccount(cpu.New(func() int { return 1 }).Admit(t.Context(), cpu.Read), hop)
+}
+
+func TestSharesWaitInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ctx := NewReplies(Plan{Replies: 100, LargestReply: 100}), reading(t, 0)
+		first := r.Share(ctx)
+		if first.Try(51) || !first.Try(50) || !first.Grow(80) {
+			t.Fatalf("an idle budget of 100 gave %d, want 50 by Try and 80 by Grow", first.Bytes())
+		}
+		large, small := waitFor(t, r.Share(ctx), 60), waitFor(t, r.Share(ctx), 10)
+		if large() || small() || r.Share(ctx).Grow(1) {
+			t.Errorf("a share has overtaken one that waits: %+v", r.Load())
+		}
+		if urgent := waitFor(t, r.Share(t.Context()), 20); !urgent() {
+			t.Error("the agent's own work waits behind users' reads")
+		}
+		if branch := waitFor(t, r.Share(OfBranch(ctx)), 20); !branch() {
+			t.Error("the reply of a branch takes the budget of users' reads")
+		}
+		if first.Release(); !large() || !small() {
+			t.Errorf("after the release: %+v, want both shares granted", r.Load())
+		}
+	})
+}
+
+func TestEachStageCanGoOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := NewReplies(Plan{Replies: 100, LargestReply: 100})
+		r.Share(reading(t, 1)).Set(100)
+		same, next, second := waitFor(t, r.Share(reading(t, 1)), 10), waitFor(t, r.Share(reading(t, 2)), 10), waitFor(t, r.Share(reading(t, 2)), 10)
+		if same() || !next() || second() {
+			t.Errorf("granted: same stage %t, next stage %t and %t; want only the first of the next stage", same(), next(), second())
+		}
+	})
+}
+
+func TestCanceledWaitLetsOthersPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ctx := NewReplies(Plan{Replies: 100, LargestReply: 100}), reading(t, 0)
+		r.Share(ctx).Set(50)
+		brief, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		failed := make(chan error)
+		go func() { failed <- r.Share(ctx).Wait(brief, 100) }()
+		synctest.Wait()
+		behind := waitFor(t, r.Share(ctx), 10)
+		if err := <-failed; !errors.Is(err, context.DeadlineExceeded) || !behind() {
+			t.Errorf("Wait = %v with %+v, want the deadline, and the next share granted", err, r.Load())
+		}
+	})
+}
+
+func TestIdleHolderGivesWayOnlyToWaiters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ctx := NewReplies(Plan{Replies: 100, LargestReply: 100}), reading(t, 0)
+		held := r.Share(ctx)
+		held.Set(100)
+		AccountOf(ctx).Keep(held)
+		if time.Sleep(time.Hour); held.Bytes() != 100 {
+			t.Fatal("a share was taken away although nobody waits")
+		}
+		granted := waitFor(t, r.Share(ctx), 10)
+		if time.Sleep(Stall); !granted() {
+			t.Errorf("%+v, want the idle share released", r.Load())
+		}
+	})
+}
+
+func TestClosedAccountKeepsNothing(t *testing.T) {
+	r, ctx := NewReplies(Plan{Replies: 100, LargestReply: 100}), reading(t, 0)
+	for _, bytes := range []int{10, 30, 20} {
+		s := r.Share(ctx)
+		s.Set(bytes)
+		AccountOf(ctx).Keep(s)
+	}
+	if got := r.Load().Bytes; got != 30 {
+		t.Errorf("the account keeps %d bytes, want its largest share of 30", got)
+	}
+	AccountOf(ctx).Close()
+	late := r.Share(ctx)
+	late.Set(10)
+	if AccountOf(ctx).Keep(late); r.Load().Bytes != 0 {
+		t.Errorf("after Close: %+v, want nothing", r.Load())
+	}
+}

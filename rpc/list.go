@@ -1,0 +1,104 @@
+package rpc
+
+import (
+	"context"
+	"reflect"
+)
+
+// Listing is a reply that consists of one list, which can be long. Such a reply travels in parts, and an agent can pass on the first
+// parts before the others have arrived.
+type Listing interface{ List() List }
+
+// List is the list of a Listing.
+type List interface {
+	Len() int
+	At(i int) any
+	// Take empties the list of the reply, and returns what it held.
+	Take() List
+	// Append adds the items that decode stores in a slice of the list's type.
+	Append(decode func(into any) error) error
+}
+
+type list[T any] struct{ items *[]T }
+
+func listOf[T any](items *[]T) List { return list[T]{items} }
+
+func (l list[T]) Len() int     { return len(*l.items) }
+func (l list[T]) At(i int) any { return (*l.items)[i] }
+
+func (l list[T]) Take() List {
+	taken := *l.items
+	*l.items = nil
+	return list[T]{&taken}
+}
+
+func (l list[T]) Append(decode func(into any) error) error {
+	var more []T
+	err := decode(&more)
+	*l.items = append(*l.items, more...)
+	return err
+}
+
+func (r *NodesReply) List() List     { return listOf(&r.Nodes) }
+func (r *InstancesReply) List() List { return listOf(&r.Instances) }
+func (r *InventoryReply) List() List { return listOf(&r.Nodes) }
+func (r *ChecksReply) List() List    { return listOf(&r.Checks) }
+func (r *EntriesReply) List() List   { return listOf(&r.Entries) }
+func (r *KeyNamesReply) List() List  { return listOf(&r.Names) }
+func (r *SessionsReply) List() List  { return listOf(&r.Sessions) }
+
+// Outlet is where a request sends the reply of a call. With an Outlet, a long list need not be in memory as a whole.
+//
+// A Caller that reads or changes a Listing after a call with the same reply must use Amending, or it would miss the parts that have
+// been passed on.
+type Outlet struct {
+	Reply any // the out argument of the call; other calls ignore the Outlet
+	// OnlySmall is set if the request's own caller has no memory for a large reply yet.
+	OnlySmall bool
+	// Pass sends on the items that Reply holds at present. From its first call on, the call is not retried, and all further items go
+	// through Pass. watch guards each step that waits for the reader; see memory.Share.Watch.
+	Pass func(watch Watch) error
+}
+
+// Watch calls evict if the reader has to give way before stop is called.
+type Watch func(evict func()) (stop func())
+
+type outletKey struct{}
+
+// WithOutlet returns a context whose call for o.Reply may use o.
+func WithOutlet(ctx context.Context, o *Outlet) context.Context {
+	return context.WithValue(ctx, outletKey{}, o)
+}
+
+// OutletFor returns the Outlet for a reply, or nil.
+func OutletFor(ctx context.Context, reply any) *Outlet {
+	if o, ok := ctx.Value(outletKey{}).(*Outlet); ok && o.Reply == reply {
+		return o
+	}
+	return nil
+}
+
+// Amending returns a context in which amend runs before any part of reply is passed on.
+func Amending(ctx context.Context, reply any, amend func()) context.Context {
+	o := OutletFor(ctx, reply)
+	if o == nil {
+		return ctx
+	}
+	return WithOutlet(ctx, &Outlet{Reply: reply, OnlySmall: o.OnlySmall, Pass: func(watch Watch) error {
+		amend()
+		return o.Pass(watch)
+	}})
+}
+
+// Reread repeats a read whose result was dropped for lack of memory. A blocking query has waited already, and does not wait again.
+func Reread(in, out any, call func(in any) error) error {
+	reflect.ValueOf(out).Elem().SetZero()
+	after := ReadOf(in).MinIndex
+	clone := WithToken(in, TokenOf(in))
+	ReadOf(clone).MinIndex = 0
+	err := call(clone)
+	if meta := MetaOf(out); err == nil && meta != nil {
+		meta.NotModified = after > 0 && meta.Index <= after
+	}
+	return err
+}

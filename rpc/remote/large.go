@@ -1,0 +1,61 @@
+package remote
+
+import (
+	"context"
+
+	"google.golang.org/grpc/metadata"
+
+	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
+	"consul.internal/rpc/codec"
+)
+
+// Large replies must not multiply an agent's memory, however many are in progress and however slowly they are read.
+//
+// Each call says in a header whether its caller has room for a large reply, which is a share of its memory.Replies. A plain read takes
+// a share in advance if plenty is free. A blocking query never does. If the reply turns out to be large and the caller has no room,
+// the server drops it and answers with the reason needsRoom. The caller then waits for a share, and reads again. A server without a
+// share of its own does the same. Whoever waits thus holds no reply.
+//
+// A large rpc.Listing travels as a head, which is the reply without its list, and as parts, which are arrays of about memory.Small
+// bytes. The caller charges each part to its share before it decodes it. It collects the parts while memory is plentiful, so that the
+// call can still be retried. Otherwise it passes them to its rpc.Outlet one by one, and gRPC's flow control holds back the server.
+// Any other large reply travels in pieces, and needs its memory at once.
+//
+// For example, a client agent with 20 MB for replies asks a follower for 90 MB of checks. It collects the first 10 MB, writes them to
+// its HTTP client, and goes on with 1.5 MB. The follower does the same between the leader and the client agent.
+const (
+	roomHeader = "consul-room"
+	// headMark begins the head of a list. No CBOR value begins with this byte.
+	headMark = 0xfc
+	// needsRoom is the reason of the refusal that makes a caller wait for a share.
+	needsRoom fault.Reason = "needs-room"
+)
+
+// room is what a caller accepts.
+type room string
+
+const (
+	// roomUnknown stands for a caller of 0.8.0, which accepts one message of up to codec.MaxMessage bytes.
+	roomUnknown room = ""
+	roomSmall   room = "small"
+	roomLarge   room = "large"
+)
+
+func roomOf(ctx context.Context) room {
+	values := metadata.ValueFromIncomingContext(ctx, roomHeader)
+	switch {
+	case len(values) == 0:
+		return roomUnknown
+	case room(values[0]) == roomLarge:
+		return roomLarge
+	}
+	return roomSmall
+}
+
+func errNeedsRoom() error {
+	return fault.Because(needsRoom, fault.Newf(fault.Overloaded, "the reply is large, and its caller must first reserve memory for it"))
+}
+
+// smallReply returns the size from which a reply is large, and the size of a part.
+func smallReply() int { return codec.Lowered(memory.Small) }

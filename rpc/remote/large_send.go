@@ -1,0 +1,183 @@
+package remote
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
+	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
+	"consul.internal/rpc"
+	"consul.internal/rpc/codec"
+)
+
+// itemBytes is about the memory of a list's item beyond the records that it shares with the state.
+const itemBytes = 64
+
+// replier performs one incoming call, and sends its reply.
+type replier struct {
+	*Server
+	stream grpc.ServerStream
+	op     rpc.Operation
+	out    any
+	room   room
+	hush   func() // ends the notices, which must not mix with the reply
+	begun  bool   // the head of a list has been sent
+}
+
+// serve passes the request to the Handler, and sends the reply.
+func (r *replier) serve(ctx context.Context, in any) error {
+	isRead := rpc.ReadOf(in) != nil
+	mayDrop := isRead && r.op.Idempotent
+	if _, isList := r.out.(rpc.Listing); isList && mayDrop && r.room != roomUnknown {
+		ctx = r.withOutlet(ctx)
+	}
+	perform := func(in any) error { return r.deps.Handler.Call(ctx, r.op.Name, in, r.out) }
+	if err := perform(in); err != nil || r.begun {
+		return err
+	}
+	if !isRead {
+		ctx = cpu.Exempt(context.WithoutCancel(ctx)) // a write has happened, so its reply must not wait
+	}
+	size := cpu.SizeOf(r.out)
+	if isWhole := r.room == roomUnknown || (r.room == roomSmall && !mayDrop); isWhole || size < smallReply() {
+		encoded, err := r.encode(ctx, size, r.out)
+		if err != nil {
+			return err
+		}
+		if size = len(encoded); isWhole || size < smallReply() {
+			return r.sendWhole(ctx, encoded)
+		}
+	}
+	if r.room == roomSmall {
+		return errNeedsRoom()
+	}
+	deadline.Extend(ctx)
+	if l, isList := r.out.(rpc.Listing); isList {
+		size = memory.PartsShare/2 + itemBytes*l.List().Len()
+	}
+	share := r.deps.Memory.Claim(ctx)
+	defer func() { share.Release() }()
+	switch {
+	case share.Bytes() > 0 || share.Grow(size): // the call that has fetched the reply has paid for it
+	case !mayDrop:
+		share.Set(size)
+	default:
+		err := rpc.Reread(in, r.out, func(in any) error {
+			if err := share.Wait(ctx, size); err != nil {
+				return memory.Busy(err)
+			}
+			memory.AccountOf(ctx).Keep(share) // a forwarded read gives it up before it waits
+			share = r.deps.Memory.Share(ctx)
+			return perform(in)
+		})
+		if err != nil || r.begun {
+			return err
+		}
+		share = r.deps.Memory.Claim(ctx)
+	}
+	return r.sendLarge(ctx, share)
+}
+
+// withOutlet lets a forwarded call send on its parts as they arrive.
+func (r *replier) withOutlet(ctx context.Context) context.Context {
+	return rpc.WithOutlet(ctx, &rpc.Outlet{
+		Reply: r.out, OnlySmall: r.room == roomSmall, Pass: func(watch rpc.Watch) error { return r.sendItems(ctx, watch) },
+	})
+}
+
+func (r *replier) encode(ctx context.Context, size int, v any) ([]byte, error) {
+	return cpu.Compute(ctx, size, func() ([]byte, error) {
+		encoded, err := r.codec.Encode(v)
+		return encoded, errEncoding(err)
+	})
+}
+
+// sendWhole sends a reply as one message.
+func (r *replier) sendWhole(ctx context.Context, encoded []byte) error {
+	if len(encoded) > codec.MaxMessage {
+		return r.deps.Memory.Refuse("the reply to %s has %d bytes, and an agent of an older release accepts only %d: upgrade that agent",
+			r.op.Name, len(encoded), codec.MaxMessage)
+	}
+	if infoOf(r.stream.Context()).sender.takesLong(encoded) {
+		deadline.Extend(ctx)
+	}
+	r.hush()
+	return sendMessage(r.stream, &outgoingMessage{encoded: encoded})
+}
+
+func (r *replier) sendLarge(ctx context.Context, share *memory.Share) error {
+	if _, isList := r.out.(rpc.Listing); isList {
+		return r.sendItems(ctx, share.Watch)
+	}
+	encoded, err := r.encode(ctx, cpu.SizeOf(r.out), r.out)
+	if err != nil {
+		return err
+	}
+	share.Set(max(share.Bytes(), len(encoded)))
+	r.hush()
+	return r.sendInPieces(encoded, share.Watch)
+}
+
+// sendItems empties the list of the reply, and sends it in parts. The first call also sends the head.
+func (r *replier) sendItems(ctx context.Context, watch rpc.Watch) error {
+	items := r.out.(rpc.Listing).List().Take()
+	if !r.begun {
+		head, err := r.encode(ctx, 0, r.out)
+		if err != nil {
+			return err
+		}
+		deadline.Extend(ctx)
+		r.hush()
+		r.begun = true
+		if err := r.sendWatched(slices.Concat([]byte{headMark}, head), watch); err != nil {
+			return err
+		}
+	}
+	for next := 0; next < items.Len(); {
+		cpu.Pace(ctx) // each part queues anew, so that short lists get their turns
+		part, err := cpu.Compute(ctx, smallReply(), func() (part []byte, err error) {
+			part, next, err = r.codec.EncodeItems(items, next, smallReply())
+			return part, errEncoding(err)
+		})
+		if err == nil {
+			err = r.sendInPieces(part, watch)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendInPieces sends a message of any size. gRPC would buffer a whole message at the caller, beyond the flow control window.
+func (r *replier) sendInPieces(encoded []byte, watch rpc.Watch) error {
+	if len(encoded) <= 2*memory.Small {
+		return r.sendWatched(encoded, watch)
+	}
+	size := memory.Small
+	if infoOf(r.stream.Context()).sender != nil {
+		size = pacedPiece
+	}
+	for piece := range piecesOf(encoded, size) {
+		if err := r.sendWatched(piece, watch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendWatched sends one message, unless the caller has to give way first. Only the end of the handler interrupts SendMsg, so that runs
+// in a goroutine.
+func (r *replier) sendWatched(encoded []byte, watch rpc.Watch) error {
+	result := make(chan error, 2)
+	r.wg.Go(func() { result <- sendMessage(r.stream, &outgoingMessage{encoded: encoded}) })
+	defer watch(func() {
+		result <- fault.Newf(fault.Overloaded, "the server has ended a large reply that was not read for %v, because others wait for its memory",
+			memory.Stall)
+	})()
+	return <-result
+}
