@@ -7,19 +7,15 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
-	"go.uber.org/zap"
 )
 
 // inventoryHandlers serves /v1/internal/ui, which is used by third-party web interfaces.
-type inventoryHandlers struct {
-	*edge.Base
-	log *zap.Logger
-}
+type inventoryHandlers struct{ *edge.Base }
 
 // inventoryRoutes returns the routes under /v1/internal/ui, applying operatorRead to the routes
 // that require operator:read.
-func inventoryRoutes(b *edge.Base, log *zap.Logger, operatorRead func(edge.Handler) edge.Handler) []edge.Route {
-	a := inventoryHandlers{b, log}
+func inventoryRoutes(b *edge.Base, operatorRead func(edge.Handler) edge.Handler) []edge.Route {
+	a := inventoryHandlers{b}
 	return []edge.Route{
 		edge.Get("/v1/internal/ui/catalog-overview", operatorRead(a.overview)),
 		edge.Get("/v1/internal/ui/node/", a.node),

@@ -141,7 +141,7 @@ func (s *Server) routes() []edge.Route {
 		previewRoutes(s.Base, s.config().NodeName),
 		s.situation().Routes(),
 		intentions.Routes(s.Base, proxy.TrialRecorder(s.deps.Log, s.deps.Metrics)),
-		inventoryRoutes(s.Base, s.log, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
+		inventoryRoutes(s.Base, grd.operatorRead), keys.Routes(s.Base, s.deps.Events), dns.Routes(s.deps.DNS),
 		records.Routes(s.Base, s.deps.OwnDNS), objects.Routes(s.Base),
 		enrolment.Routes(s.Base, s.deps.Enrolment, s.deps.Confirm), revisions.Routes(s.Base, s.deps.OwnDNS))
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"reflect"
 
@@ -132,6 +133,29 @@ func (p *response) endList(err error) error {
 		return fmt.Errorf("%w: %w", ErrBrokenOff, err)
 	}
 	return nil
+}
+
+// SendPages sends the items of first and of the pages that next returns as one array. next returns io.EOF after the last page.
+func SendPages[T any](w http.ResponseWriter, r *http.Request, b *Base, first []T, next func() ([]T, error)) (any, error) {
+	p := b.newResponse(w, r, http.StatusOK)
+	send := func(page []T) error {
+		share := p.Memory.OrDefault().Claim(p.ctx) // released in between, because the next call may have to wait for one
+		defer share.Release()
+		return p.writeItems(&list{items: reflect.ValueOf(page)}, share.Watch)
+	}
+	var err error
+	for page := first; err == nil; {
+		if err = send(page); err == nil {
+			page, err = next()
+		}
+	}
+	if err == io.EOF { //nolint:errorlint // the error of a lost connection may wrap it
+		err = nil
+	}
+	if !p.begun {
+		return []T{}, err
+	}
+	return SentResponse{}, p.endList(err)
 }
 
 // ReadList is like Read for an rpc.Listing, and returns what respond makes of the reply. If the reply does not fit into memory, respond
