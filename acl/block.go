@@ -3,7 +3,6 @@ package acl
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"strings"
 	"time"
 
@@ -50,14 +49,18 @@ func ErrBlocked(accessor, datacenter string) error {
 func (r *Resolver) Forget(gone func(accessor string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.tokens, func(_ string, t *cachedToken) bool { return gone(t.principal.Accessor) })
+	for secret, t := range r.tokens.All() {
+		if gone(t.principal.Accessor) {
+			r.tokens.Delete(secret)
+		}
+	}
 }
 
 // SecretOf returns the secret of a cached token, or "".
 func (r *Resolver) SecretOf(accessor string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for secret, t := range r.tokens {
+	for secret, t := range r.tokens.All() {
 		if strings.EqualFold(t.principal.Accessor, accessor) {
 			return secret
 		}

@@ -2,6 +2,7 @@ package acl
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"consul.internal/internal/fault"
@@ -17,8 +18,9 @@ type Principal struct {
 	// Remote is nil unless the principal comes from a token's policies; see InRemote.
 	Remote *RemoteRights
 
-	resolved *Resolution // the servers' reply; nil if the down policy produced this principal
-	dryRun   *dryRun     // nil except in a principal that DryRun returned
+	resolved  *Resolution // the servers' reply; nil if the down policy produced this principal
+	fullCache int         // the size of the token cache, if the token may be unverified only because that cache has dropped it
+	dryRun    *dryRun     // nil except in a principal that DryRun returned
 }
 
 // Policies returns the policies that a Resolver fetched for the principal, or nil if the down policy produced it.
@@ -38,9 +40,13 @@ func (who *Principal) Need(r Resource, name string, want Access) error {
 		return nil
 	}
 	if Assumed(who.Rules) {
+		var limit string
+		if who.fullCache > 0 {
+			limit = fmt.Sprintf(" The token cache has reached its limit of %d MiB, and has dropped tokens.", who.fullCache>>20)
+		}
 		return fault.Because(fault.DownPolicy, fault.Newf(fault.Denied,
 			"Permission denied: the agent cannot check the token, because no server that knows it answers, "+
-				`and acl.down_policy does not grant '%s:%s'. Run "consul status"`, r, want))
+				`and acl.down_policy does not grant '%s:%s'.%s Run "consul status"`, r, want, limit))
 	}
 	return ErrMissingPermission("%s", Refusal(who.Accessor, r, name, want))
 }

@@ -1,19 +1,21 @@
 package acl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/lru"
 )
 
 const (
-	// maxCached is the maximum number of cached tokens, and also of cached unknown secrets. The
-	// clients of one agent use far fewer.
-	maxCached = 4096
+	// maxUnknown is the maximum number of cached unknown secrets. They have a table of their own, so that guesses evict no token.
+	maxUnknown = 4096
 	// fetchTimeout is the time limit for a request to the servers. It is longer than an
 	// election.
 	fetchTimeout = 10 * time.Second
@@ -47,6 +49,7 @@ type ResolverConfig struct {
 	Datacenter string
 	TTL        time.Duration // lifetime of cached results
 	DownPolicy string        // default DownExtend
+	CacheBytes int           // memory for cached tokens; default DefaultCacheBytes
 }
 
 // Ask fetches a token's policies from the servers. An error of kind Denied or NotFound means
@@ -66,15 +69,22 @@ type Resolver struct {
 	mu       sync.Mutex
 	allow    bool // current default policy; cfg holds only the initial value
 	closed   bool
-	failedAt time.Time               // time of the last failed request; zero after a success
-	tokens   map[string]*cachedToken // by secret
-	unknown  map[string]time.Time    // unknown secrets, with the time of the reply
+	failedAt time.Time                // time of the last failed request; zero after a success
+	tokens   *lru.Cache[*cachedToken] // by secret
+	evicted  bool                     // a token has been dropped for lack of memory
+	unknown  map[string]time.Time     // unknown secrets, with the time of the reply
 	lookups  map[string]*lookup
+
+	changed    chan struct{}   // see Changed
+	queue      []string        // secrets that await a lookup in the background
+	queued     map[string]bool // those secrets, and the ones that are being looked up
+	refreshers int             // goroutines that work on the queue
 }
 
 type cachedToken struct {
 	principal *Principal
 	at        time.Time
+	group     string // identifies the policies
 }
 
 // lookup is a request to the servers, shared by all callers for the same secret.
@@ -93,16 +103,14 @@ func NewResolver(cfg ResolverConfig, ask Ask) (*Resolver, error) {
 	default:
 		return nil, fmt.Errorf("unknown acl.down_policy %q: use allow, deny, extend-cache or async-cache", cfg.DownPolicy)
 	}
+	cfg.CacheBytes = cmp.Or(cfg.CacheBytes, DefaultCacheBytes)
 	r := &Resolver{
-		cfg: cfg, allow: cfg.DefaultAllow, fetch: ask, tokens: map[string]*cachedToken{},
-		unknown: map[string]time.Time{}, lookups: map[string]*lookup{},
+		cfg: cfg, allow: cfg.DefaultAllow, fetch: ask, tokens: lru.New[*cachedToken](cfg.CacheBytes),
+		unknown: map[string]time.Time{}, lookups: map[string]*lookup{}, changed: make(chan struct{}), queued: map[string]bool{},
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r, nil
 }
-
-// TTL returns the lifetime of cached results.
-func (r *Resolver) TTL() time.Duration { return r.cfg.TTL }
 
 // SetDefault changes the default policy. Cached tokens are updated rather than dropped, since
 // the servers may be unreachable.
@@ -110,10 +118,10 @@ func (r *Resolver) SetDefault(allow bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.allow = allow
-	for secret, old := range r.tokens {
+	for _, old := range r.tokens.All() {
 		next := *old.principal
 		next.Authorizer = next.WithDefault(allow)
-		r.tokens[secret] = &cachedToken{&next, old.at}
+		old.principal = &next
 	}
 }
 
@@ -141,21 +149,25 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		secret = AnonymousSecret
 	}
 	now := time.Now()
+	if ctx.Value(recheckKey{}) != nil {
+		return r.recheck(secret, now)
+	}
 	r.mu.Lock()
-	old := r.tokens[secret]
+	old := r.tokens.Get(secret)
+	var cached *Principal
 	var at0 time.Time
 	if old != nil {
-		at0 = old.at
+		cached, at0 = old.principal, old.at
 	}
 	at, none := r.unknown[secret]
 	silent := now.Sub(r.failedAt) < min(r.cfg.TTL, downPause)
-	down := now.Sub(r.failedAt) < 2*downPause
+	down := r.isDown(now)
 	r.mu.Unlock()
 	switch {
 	case none && now.Sub(at) < min(r.cfg.TTL, unknownTTL):
 		return nil, ErrNoToken()
 	case old != nil && now.Sub(at0) < r.cfg.TTL:
-		return current(old.principal, now)
+		return current(cached, now)
 	case old != nil && silent: // a lookup has just failed, so apply the down policy without waiting
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -164,7 +176,7 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	f := r.ask(secret)
 	noWait := ctx.Value(noWaitKey{}) != nil && r.UsesExpired() && now.Sub(at0) < 3*r.cfg.TTL
 	if old != nil && (r.cfg.DownPolicy == DownAsync || noWait) {
-		return current(old.principal, now)
+		return current(cached, now)
 	}
 	if old == nil && down && ctx.Value(noWaitKey{}) != nil {
 		return nil, fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
@@ -180,11 +192,14 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	return current(f.principal, time.Now())
 }
 
+// isDown reports whether a lookup has failed lately, and none has succeeded since. The caller holds r.mu.
+func (r *Resolver) isDown(now time.Time) bool { return now.Sub(r.failedAt) < 2*downPause }
+
 // Expire forces the next request with the given secret to query the servers. The cached permissions are kept for the down policy.
 func (r *Resolver) Expire(secret string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if t, limit := r.tokens[secret], time.Now().Add(-r.cfg.TTL); t != nil && t.at.After(limit) {
+	if t, limit := r.tokens.Peek(secret), time.Now().Add(-r.cfg.TTL); t != nil && t.at.After(limit) {
 		t.at = limit
 	}
 }
@@ -243,47 +258,75 @@ func (r *Resolver) ask(secret string) *lookup {
 
 // finish caches the result of a lookup. If no server could be reached, the down policy applies.
 func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error) {
-	var fresh *Principal
+	var fresh *cachedToken
 	if err == nil {
-		fresh, err = r.newPrincipal(secret, said)
+		fresh, err = r.newEntry(said)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer close(f.done)
 	delete(r.lookups, secret)
-	now := time.Now()
+	now, old := time.Now(), r.tokens.Peek(secret)
+	var changed bool
 	switch {
 	case err == nil:
-		fresh.Authorizer = fresh.WithDefault(r.allow)
-		r.failedAt = time.Time{}
+		changed = old == nil || !sameGrants(old, fresh)
+		r.failedAt, fresh.at = time.Time{}, now
 		delete(r.unknown, secret)
-		evict(r.tokens, func(old *cachedToken) bool { return old.principal.Expired(now) })
-		r.tokens[secret] = &cachedToken{fresh, now}
-		f.principal = fresh
+		f.principal = r.store(secret, fresh)
 	case errors.Is(err, fault.Denied), errors.Is(err, fault.NotFound):
-		delete(r.tokens, secret) // even if its TTL has not expired
-		evict(r.unknown, func(at time.Time) bool { return now.Sub(at) >= unknownTTL })
-		r.unknown[secret] = now
+		changed = true
+		r.tokens.Delete(secret) // even if its TTL has not expired
+		r.noteUnknown(secret, now)
 		f.err = ErrNoToken()
 	default:
-		old := r.tokens[secret]
 		if old != nil && r.UsesExpired() { // extend the entry, so that the next requests do not wait for the servers
 			old.at = now.Add(min(r.cfg.TTL, downPause) - r.cfg.TTL)
 		}
+		changed = !r.isDown(now)
 		r.failedAt = now
 		f.principal = r.fallback(old)
 	}
+	if inUse := old != nil || r.queued[secret]; changed && inUse {
+		r.signalChange()
+	}
 }
 
-func (r *Resolver) newPrincipal(secret string, said *Resolution) (*Principal, error) {
-	a, rules, err := r.compiler.Compile(Grants{Policies: said.Policies}, r.cfg.Datacenter, r.cfg.Options)
-	if err != nil {
-		return nil, fault.With(fault.Denied, err)
+// newEntry compiles the policies of a reply, unless a cached token has the same ones.
+func (r *Resolver) newEntry(said *Resolution) (*cachedToken, error) {
+	e := &cachedToken{group: string(hashOf(said.Policies))}
+	who := &Principal{Accessor: said.Accessor, Name: said.Name, Ends: said.Ends, resolved: new(*said)}
+	r.mu.Lock()
+	shared := r.share(who, e.group)
+	r.mu.Unlock()
+	if !shared {
+		var err error
+		if who.Authorizer, who.Rules, err = r.compiler.Compile(Grants{Policies: said.Policies}, r.cfg.Datacenter, r.cfg.Options); err != nil {
+			return nil, fault.With(fault.Denied, err)
+		}
 	}
-	return &Principal{
-		Authorizer: a, Accessor: said.Accessor, Name: said.Name, Ends: said.Ends, Rules: rules,
-		Remote: NewRemoteRights(secret, said, r.cfg.Options), resolved: said,
-	}, nil
+	e.principal = who
+	return e, nil
+}
+
+// share gives who the policies and the compiled rules of a group, and reports whether that group is cached. The caller holds r.mu.
+func (r *Resolver) share(who *Principal, group string) bool {
+	first := r.tokens.OfGroup(group)
+	if first != nil {
+		who.Authorizer, who.Rules, who.resolved.Policies = first.principal.Authorizer, first.principal.Rules, first.principal.Policies()
+	}
+	return first != nil
+}
+
+// store completes the principal of a new entry, caches the entry, and returns the principal. The caller holds r.mu.
+func (r *Resolver) store(secret string, e *cachedToken) *Principal {
+	who := e.principal
+	r.share(who, e.group) // a concurrent lookup may have founded the group
+	who.Authorizer, who.Remote = who.WithDefault(r.allow), NewRemoteRights(secret, who.resolved, r.cfg.Options)
+	if r.tokens.Put(secret, e, CacheCost(e.group, who.Policies())) {
+		r.evicted = true
+	}
+	return who
 }
 
 // UsesExpired reports whether the down policy lets a token keep its last known rights.
@@ -301,28 +344,23 @@ func (r *Resolver) fallback(old *cachedToken) *Principal {
 	case r.cfg.DownPolicy == DownAllow:
 		return &Principal{Authorizer: Everything(), Accessor: AnonymousID, Rules: byAllowance}
 	case extend:
-		return &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options).WithDefault(r.allow), Accessor: AnonymousID, Rules: byDefault}
+		who := &Principal{Authorizer: NewAuthorizer(Merge(), r.cfg.Options).WithDefault(r.allow), Accessor: AnonymousID, Rules: byDefault}
+		if r.evicted {
+			who.fullCache = r.cfg.CacheBytes
+		}
+		return who
 	}
 	return &Principal{
 		Authorizer: NewAuthorizer(Merge(), Options{KeyListPolicy: r.cfg.KeyListPolicy}), Accessor: AnonymousID, Rules: byDenial,
 	}
 }
 
-// evict makes room in a full cache by removing expired entries and then, if needed, arbitrary
-// ones. It frees at least an eighth of the cache to amortize the cost of the scan.
-func evict[V any](m map[string]V, over func(V) bool) {
-	if len(m) < maxCached {
-		return
+// noteUnknown caches an unknown secret. In a full table it first removes the expired entries and then, if needed, arbitrary ones. It
+// frees at least an eighth to amortize the cost of the scan. The caller holds r.mu.
+func (r *Resolver) noteUnknown(secret string, now time.Time) {
+	if len(r.unknown) >= maxUnknown {
+		maps.DeleteFunc(r.unknown, func(_ string, at time.Time) bool { return now.Sub(at) >= unknownTTL })
+		maps.DeleteFunc(r.unknown, func(string, time.Time) bool { return len(r.unknown) > maxUnknown*7/8 })
 	}
-	for k, v := range m {
-		if over(v) {
-			delete(m, k)
-		}
-	}
-	for k := range m {
-		if len(m) <= maxCached*7/8 {
-			return
-		}
-		delete(m, k)
-	}
+	r.unknown[secret] = now
 }

@@ -262,24 +262,24 @@ func TestResolverDoesNotWaitAgain(t *testing.T) {
 func TestResolverIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &servers{}
-		r := resolver(t, s, ResolverConfig{TTL: time.Hour})
+		r := resolver(t, s, ResolverConfig{TTL: time.Hour, CacheBytes: 1 << 20})
 		want(t, "a token", may(t, r, "t"), "yes")
-		for i := range 2 * maxCached {
+		for i := range 2 * maxUnknown {
 			want(t, "a guess", may(t, r, "guess"+strconv.Itoa(i)), "no token")
 		}
 		s.set(func() { s.err = fault.Newf(fault.Unavailable, "no server") })
 		want(t, "a token after many guesses", may(t, r, "t"), "yes")
 		s.set(func() {
 			s.err = nil
-			for i := range 2 * maxCached {
+			for i := range 2 * maxUnknown {
 				s.rules["many"+strconv.Itoa(i)] = readsNodes
 			}
 		})
-		for i := range 2 * maxCached {
+		for i := range 2 * maxUnknown {
 			want(t, "one of many", may(t, r, "many"+strconv.Itoa(i)), "yes")
 		}
-		if len(r.tokens) > maxCached || len(r.unknown) > maxCached || len(r.lookups) != 0 {
-			t.Errorf("%d tokens, %d guesses, %d flights", len(r.tokens), len(r.unknown), len(r.lookups))
+		if r.tokens.Size() > 1<<20 || len(r.unknown) > maxUnknown || len(r.lookups) != 0 {
+			t.Errorf("%d bytes of tokens, %d guesses, %d flights", r.tokens.Size(), len(r.unknown), len(r.lookups))
 		}
 	})
 }

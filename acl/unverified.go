@@ -34,7 +34,7 @@ func (r *Resolver) Cached(secret string) *Resolution {
 func (r *Resolver) LastKnown(secret string) *Principal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if t := r.tokens[cmp.Or(secret, AnonymousSecret)]; t != nil {
+	if t := r.tokens.Peek(cmp.Or(secret, AnonymousSecret)); t != nil {
 		return t.principal
 	}
 	return nil
@@ -62,7 +62,7 @@ func (r *Resolver) Offline(secret string) (*Principal, error) {
 	if _, unknown := r.unknown[secret]; unknown && r.cfg.DownPolicy != DownDeny {
 		return nil, ErrNoToken()
 	}
-	old := r.tokens[secret]
+	old := r.tokens.Get(secret)
 	if old != nil && now.Sub(old.at) < r.cfg.TTL {
 		return current(old.principal, now)
 	}

@@ -2,8 +2,10 @@ package view
 
 import (
 	"context"
+	"errors"
 	"slices"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 )
@@ -129,7 +131,9 @@ func (f *Feed) Reauthorize(ctx context.Context) {
 		if err != nil && ctx.Err() != nil {
 			return
 		}
-		f.applyFilter(all, filter, err)
+		if !errors.Is(err, acl.ErrPending) {
+			f.applyFilter(all, filter, err)
+		}
 	}
 }
 

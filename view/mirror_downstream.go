@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"consul.internal/acl"
 )
 
 // downstream holds the sessions of a mirror's Relay. It checks their tokens, and tells them what happens to the mirror's own
@@ -172,6 +174,8 @@ func (d *downstream) refusal(ctx context.Context, secret string) *Event {
 		d.mu.Lock()
 		switch {
 		case own != d.upstream.secret || rights != d.rightsVersion: // the token or ACLs changed while unlocked; retry
+		case errors.Is(err, acl.ErrPending):
+			return nil
 		case errors.Is(err, ErrServerToken):
 			d.unshared = time.Now()
 			return &Event{End: EndUnavailable, Refused: RefusedOther}

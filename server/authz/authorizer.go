@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/lru"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 	"consul.internal/store"
@@ -21,8 +21,6 @@ import (
 )
 
 const (
-	// maxIdentities limits the identity cache. It far exceeds the number of tokens in use at once.
-	maxIdentities = 4096
 	// expiryCheck is how often WatchACLs looks for expired tokens. A subscription must end within
 	// a second of its token's expiry.
 	expiryCheck = 500 * time.Millisecond
@@ -39,6 +37,10 @@ type Config struct {
 	Enabled    bool
 	Enrolled   bool // the server has identity_dir
 	Datacenter string
+	// TokenReplication is acl.enable_token_replication.
+	TokenReplication bool
+	// CacheBytes is the memory for the compiled rules of tokens; default acl.DefaultCacheBytes.
+	CacheBytes int
 	// NewTokens returns when this server has learned of a root that replaces the secrets of machines; optional.
 	NewTokens func() time.Time
 	// Initial is the secret of the token that the first leader creates; optional.
@@ -56,7 +58,7 @@ type Authorizer struct {
 	primary      *acl.Resolver // optional; nil if the state has all tokens
 	compiler     acl.Compiler
 	cache        identityCache
-	remote       identityCache // rules compiled for remote datacenters, keyed by fingerprint
+	remote       rulesCache // rules compiled for remote datacenters
 	policy       atomic.Pointer[defaultPolicy]
 	unrestricted *acl.Principal // used when ACLs are disabled; immutable
 }
@@ -65,6 +67,8 @@ type Authorizer struct {
 // are not in the local state.
 func New(cfg Config, s *store.Store, primary *acl.Resolver) *Authorizer {
 	r := &Authorizer{cfg: cfg, store: s, primary: primary, unrestricted: acl.Unguarded()}
+	budget := cmp.Or(cfg.CacheBytes, acl.DefaultCacheBytes)
+	r.cache.budget, r.remote.rules = budget, lru.New[*acl.Authorizer](budget/2)
 	r.policy.Store(&defaultPolicy{cfg.DefaultAllow, make(chan struct{})})
 	return r
 }
@@ -96,47 +100,6 @@ func (b *Identity) principal() *acl.Principal {
 	}
 }
 
-// version identifies the ACL state and default policy from which permissions were computed.
-type version struct {
-	acls   state.ACLStamp
-	policy *defaultPolicy
-}
-
-func (r *Authorizer) version(now state.ACLs) version { return version{now.Stamp(), r.policy.Load()} }
-
-// identityCache caches the identities resolved from a single version of the ACL state.
-type identityCache struct {
-	mu         sync.Mutex
-	stamp      version
-	identities map[string]*Identity // by secret
-}
-
-func (c *identityCache) get(stamp version, secret string) *Identity {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.stamp != stamp {
-		return nil
-	}
-	return c.identities[secret]
-}
-
-func (c *identityCache) put(stamp version, secret string, b *Identity) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if stamp != c.stamp || c.identities == nil {
-		c.stamp, c.identities = stamp, map[string]*Identity{}
-	}
-	if len(c.identities) >= maxIdentities {
-		for old := range c.identities { // evict an arbitrary eighth at once, to amortize the cost
-			delete(c.identities, old)
-			if len(c.identities) <= maxIdentities*7/8 {
-				break
-			}
-		}
-	}
-	c.identities[secret] = b
-}
-
 // Authenticate resolves a token secret to its Identity. Token deletion, expiry and updates take
 // effect immediately.
 func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity, error) {
@@ -145,7 +108,7 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 	}
 	now := r.store.State().ACLs(nil)
 	stamp := r.version(now)
-	b := r.cache.get(stamp, secret)
+	b := r.cache.get(now, stamp, secret)
 	if b == nil {
 		token := now.TokenBySecret(secret)
 		if token == nil && secret == r.cfg.Initial && !r.asksPrimary() && r.awaitsBootstrap(now) {
@@ -178,7 +141,7 @@ func (r *Authorizer) Authenticate(ctx context.Context, secret string) (*Identity
 		said := &acl.Resolution{Accessor: token.AccessorID, Policies: grants.Policies, Global: !token.Local}
 		remote := acl.NewRemoteRights(secret, said, r.cfg.Options)
 		b = &Identity{token, auth.WithDefault(stamp.policy.allow), rules, grants.Policies, remote}
-		r.cache.put(stamp, secret, b)
+		r.cache.put(now, stamp, secret, b)
 		cpu.Pace(ctx) // a crowd may have waited for the compiler
 	}
 	if b.Token.Expired(time.Now()) {
@@ -320,12 +283,13 @@ func (r *Authorizer) NameFilter(ctx context.Context, secret string) (view.Filter
 
 // WatchACLs calls two callbacks until ctx is done. Both run at the start, and whenever permissions change or a token expires.
 // The callback named often also runs after each new token and twice a second. It thus covers permissions that change without a
-// raft log entry.
+// raft log entry. The callback named changed gets the cached results of the primary datacenter; see acl.Rechecking.
 func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.Context)) {
 	if !r.cfg.Enabled {
 		return
 	}
 	var last version
+	var lastPrimary <-chan struct{}
 	lastExpired, changedAt := -1, time.Now()
 	for ctx.Err() == nil {
 		ws := memdb.NewWatchSet()
@@ -333,12 +297,18 @@ func (r *Authorizer) WatchACLs(ctx context.Context, changed, often func(context.
 		stamp, expired := r.version(now), len(now.Expired(time.Now(), maxExpired))
 		ws.Add(stamp.policy.replaced)
 		_ = now.TokenIndex() // also wake on new tokens: this agent may be waiting for its own token to be created
-		// Tokens resolved by the primary change without a local log entry, so recheck them every TTL.
-		stale := r.asksPrimary() && time.Since(changedAt) >= max(r.primary.TTL(), expiryCheck)
+		// Tokens resolved by the primary change without a local log entry.
+		var stale bool
+		if r.asksPrimary() {
+			primary := r.primary.Changed()
+			ws.Add(primary)
+			stale = primary != lastPrimary || time.Since(changedAt) >= max(r.primary.RecheckInterval(), expiryCheck)
+			lastPrimary = primary
+		}
 		if stamp != last || expired != lastExpired || stale {
 			last, lastExpired, changedAt = stamp, expired, time.Now()
 			r.forgetGone()
-			changed(ctx)
+			changed(acl.Rechecking(ctx))
 		}
 		often(ctx)
 		wait, cancel := context.WithTimeout(ctx, expiryCheck)

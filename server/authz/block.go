@@ -65,10 +65,10 @@ func (r *Authorizer) IsSecret(text string) bool {
 // forgetGone evicts blocked tokens that no longer exist from the cache. A cached token would otherwise work again once its block is
 // removed.
 func (r *Authorizer) forgetGone() {
-	if r.primary == nil {
+	now := r.store.State().ACLs(nil)
+	if _, blocks := now.Blocks(); r.primary == nil || len(blocks) == 0 {
 		return
 	}
-	now := r.store.State().ACLs(nil)
 	r.primary.Forget(func(accessor string) bool {
 		b := now.Block(accessor)
 		return b != nil && b.TokenGoneTime != nil

@@ -139,17 +139,15 @@ func (r *Authorizer) rightsIn(ctx context.Context, datacenter, secret string) (*
 	}
 	grants := acl.Grants{Policies: b.policies}
 	rules := grants.Fingerprint(datacenter)
-	there := r.remote.get(version{}, rules) // no version needed: the fingerprint determines the entry
+	there := r.remote.get(rules)
 	if there == nil {
-		auth, _, err := r.compiler.Compile(grants, datacenter, acl.Options{})
-		if err != nil {
+		if there, _, err = r.compiler.Compile(grants, datacenter, acl.Options{}); err != nil {
 			return nil, fault.With(fault.Denied, err)
 		}
-		there = &Identity{Auth: auth}
-		r.remote.put(version{}, rules, there)
+		r.remote.put(rules, there, b.policies)
 	}
-	if b.Token.Local && !there.Auth.ReadsCatalog() {
+	if b.Token.Local && !there.ReadsCatalog() {
 		return nil, nil
 	}
-	return there.Auth, nil
+	return there, nil
 }

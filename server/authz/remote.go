@@ -2,6 +2,7 @@ package authz
 
 import (
 	"context"
+	"errors"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
@@ -44,7 +45,7 @@ func (r *Authorizer) GlobalAccessor(ctx context.Context, secret string) (string,
 
 // unlessMissed returns err, or an error that makes the caller retry if this server may not have applied the token yet.
 func (r *Authorizer) unlessMissed(secret string, err error) error {
-	if err != nil && r.MayHaveMissed(secret) {
+	if err != nil && !errors.Is(err, acl.ErrPending) && r.MayHaveMissed(secret) {
 		return fault.Newf(fault.NoLeader, "No cluster leader")
 	}
 	return err

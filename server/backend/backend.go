@@ -59,6 +59,7 @@ func New(cfg Config, deps Deps, primary *acl.Resolver) *Backend {
 		Enabled: cfg.ACL.Enabled, Datacenter: cfg.Datacenter, Initial: cfg.ACL.InitialManagement, WouldDeny: cfg.ACL.WouldDeny,
 		Options: acl.Options{DefaultAllow: cfg.ACL.DefaultAllow, KeyListPolicy: cfg.ACL.KeyListPolicy}, IsPrimary: s.IsPrimary,
 		Enrolled: cfg.Branches != nil, NewTokens: cfg.ACL.NewTokens,
+		TokenReplication: cfg.ACL.TokenReplication, CacheBytes: cfg.ACL.CacheBytes,
 	}, deps.Store, primary)
 	return s
 }

@@ -70,6 +70,8 @@ type ACL struct {
 	InitialManagement string
 	// TokenReplication makes a secondary datacenter replicate the primary's global tokens.
 	TokenReplication bool
+	// CacheBytes is the memory for the compiled rules of stored tokens; optional.
+	CacheBytes int
 	// ReplicationToken returns the token used for replication requests to the primary.
 	ReplicationToken func() string
 	// NewTokens returns when this server has learned of a root that replaces the secrets of machines; optional.

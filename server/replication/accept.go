@@ -135,7 +135,7 @@ func (s *Replicator) ruleOutRestore(ctx context.Context, datacenter, token strin
 // replication is stopped. Such a secondary lets the rebuilt primary check the token instead.
 func (s *Replicator) authorizeAccept(ctx context.Context, t rpc.Target, isSource bool) error {
 	err := s.Authorize(ctx, t, acl.Operator, "", acl.Write)
-	if err == nil || !isSource || s.replicatesTokens() || t.Token == "" {
+	if err == nil || !isSource || s.ReplicatesTokens() || t.Token == "" {
 		return err
 	}
 	t.Datacenter = s.Primary()

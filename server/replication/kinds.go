@@ -38,7 +38,7 @@ func (s *Replicator) kinds() []kind {
 	noACLs := !s.Config.ACL.Enabled
 	return []kind{
 		{
-			id: promotion.Token, name: "ACL tokens", pull: (*puller).pullTokens, off: noACLs || !s.replicatesTokens(),
+			id: promotion.Token, name: "ACL tokens", pull: (*puller).pullTokens, off: noACLs || !s.ReplicatesTokens(),
 			stored:   func(st *state.State) objects { return tokenObjects(rows(st.ACLs(nil).Tokens())) },
 			refersTo: promotion.Kinds{promotion.Policy, promotion.Role},
 			aclIndex: func(r *rpc.ACLReplicationReply) *uint64 { return &r.ReplicatedTokenIndex },

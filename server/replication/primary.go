@@ -13,12 +13,6 @@ import (
 	"github.com/hashicorp/go-memdb"
 )
 
-// replicatesTokens reports whether this datacenter replicates global tokens while it is a secondary.
-func (s *Replicator) replicatesTokens() bool {
-	r := s.PromotionRecord()
-	return s.Config.ACL.TokenReplication || (r != nil && r.WasPrimary)
-}
-
 // ReplicationToken returns the secret for requests to the primary. A former primary may have no replication token configured. It
 // then falls back to the token that signed the promotion, since the new primary has proved that it knows the token's secret.
 func (s *Replicator) ReplicationToken() string {

@@ -85,7 +85,7 @@ func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.To
 	if !s.Config.ACL.Enabled {
 		return nil, nil
 	}
-	if !s.IsPrimary() && !s.replicatesTokens() {
+	if !s.IsPrimary() && !s.ReplicatesTokens() {
 		return nil, fault.Newf(fault.Conflict, "datacenter %s cannot be promoted, because it has no copies of the tokens: "+
 			"promote one that has acl.enable_token_replication", s.Config.Datacenter)
 	}

@@ -48,7 +48,7 @@ func (s *Replicator) verifyPromotion(ctx context.Context, p promotion.Promotion)
 	if !s.Config.ACL.Enabled {
 		return ""
 	}
-	if !s.IsPrimary() && !s.replicatesTokens() {
+	if !s.IsPrimary() && !s.ReplicatesTokens() {
 		return promotion.NoCopies
 	}
 	secret := s.promotingSecret(p)

@@ -50,7 +50,7 @@ func (s *Replicator) resetACLStatus() {
 	var fresh rpc.ACLReplicationReply
 	if s.Config.ACL.Enabled && !s.IsPrimary() {
 		fresh = rpc.ACLReplicationReply{Enabled: true, Running: true, SourceDatacenter: s.Primary(), ReplicationType: "policies"}
-		if s.replicatesTokens() {
+		if s.ReplicatesTokens() {
 			fresh.ReplicationType = "tokens"
 		}
 	}

@@ -123,3 +123,27 @@ func TestBootstrapIndex(t *testing.T) {
 		t.Errorf("with its index: %v", err)
 	}
 }
+
+func TestWatchTokenIgnoresOtherTokens(t *testing.T) {
+	s := New(nil)
+	write := func(change func(ACLWriter)) {
+		tx := s.Begin(s.Index() + 1)
+		change(ACLWriter{tx})
+		tx.Commit()
+	}
+	put := func(id string) {
+		write(func(w ACLWriter) { must(w.PutToken(&acl.Token{AccessorID: id, SecretID: "secret-" + id}, false)) })
+	}
+	put("a")
+	ws := memdb.NewWatchSet()
+	s.ACLs(ws).WatchToken("secret-a")
+	put("ab")
+	write(func(w ACLWriter) { w.DeleteToken("ab") })
+	if fired(ws) {
+		t.Error("the creation and deletion of another token have fired the watch")
+	}
+	write(func(w ACLWriter) { w.DeleteToken("a") })
+	if !fired(ws) {
+		t.Error("the deletion of the token has not fired the watch")
+	}
+}
