@@ -67,7 +67,6 @@ func (s *Ops) readACLs(ctx context.Context, opts *rpc.ReadOptions,
 		return fault.Newf(fault.Denied, aclDisabled)
 	}
 	return s.Read(ctx, opts, meta, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		s.Store.State().ACLs(ws).Stamp() // wake the query if the token's permissions change
 		if err := s.authorize(opts.Target, acl.ACL, "", acl.Read); err != nil {
 			return 0, err
 		}

@@ -311,8 +311,7 @@ func (s *Ops) token(ctx context.Context, in *rpc.ACLTokenGetRequest) (*rpc.ACLTo
 		}
 		hide := s.secretHider(in.Target)
 		s.fillTokenReply(out, hide(withLinkNames(t, now)), in.Expanded, now)
-		index, _ := now.Tokens()
-		return index, nil
+		return now.TokenIndex(), nil
 	})
 }
 
@@ -320,15 +319,14 @@ func (s *Ops) token(ctx context.Context, in *rpc.ACLTokenGetRequest) (*rpc.ACLTo
 func (s *Ops) ownToken(ctx context.Context, in *rpc.ACLTokenGetRequest) (*rpc.ACLTokenReply, error) {
 	out := new(rpc.ACLTokenReply)
 	return out, s.Watch(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
+		s.WatchRights(ws, in.Token)
 		now := s.Store.State().ACLs(ws)
-		now.Stamp()
 		b, err := s.Authenticate(ctx, in.Token)
 		if err != nil || b.Token.AccessorID == acl.AnonymousID {
 			return 0, errNoSuchToken()
 		}
 		s.fillTokenReply(out, withLinkNames(b.Token, now), in.Expanded, now)
-		index, _ := now.Tokens()
-		return index, nil
+		return now.TokenIndex(), nil
 	})
 }
 

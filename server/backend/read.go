@@ -2,7 +2,9 @@ package backend
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"consul.internal/internal/cpu"
@@ -24,22 +26,24 @@ func (s *Backend) Read(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 // long run waits for a turn, so the callback must only compute; see cpu.Run. It reports its progress to v.Turn.
 func (s *Backend) Scan(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.ReadMeta, rows func(state.Rows) int,
 	run func(ws memdb.WatchSet, v *authz.Filter) (uint64, error)) error {
-	var rights *string // fingerprint of the token's rules when the read began
-	var changed uint64 // state index at which a change to the rules was observed
+	var rights *string    // fingerprint of the token's rules when the read began
+	var changed uint64    // state index at which a change to the rules was observed
+	var index uint64      // of the last run
+	var ran *authz.Filter // the filter of the last run
+	var read lastRead
 	return s.Watch(ctx, opts, meta, func(ws memdb.WatchSet) (uint64, error) {
-		size := 0
-		if rows != nil {
-			size = cpu.Rows(rows(s.CatalogState().Rows()), opts.Filter)
+		s.WatchRights(ws, opts.Token)
+		restored := s.Store.State().Restored()
+		if ws == nil || read.outdated(restored) {
+			ran = nil
 		}
-		var index uint64
-		var ran *authz.Filter // the filter of the last run
 		for {
 			at := s.Store.State().Index()
 			v, err := s.Filter(ctx, opts.Target)
 			if err != nil {
 				return 0, err
 			}
-			if ran != nil && ran.Rules == v.Rules {
+			if ran != nil && ran.Rules == v.Rules && ran.DefaultAllow() == v.DefaultAllow() {
 				break
 			}
 			if rights == nil {
@@ -47,30 +51,59 @@ func (s *Backend) Scan(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Rea
 			} else if *rights != v.Rules {
 				changed = at
 			}
+			size := 0
+			if rows != nil {
+				size = cpu.Rows(rows(s.CatalogState().Rows()), opts.Filter)
+			}
+			var data memdb.WatchSet
+			if ws != nil {
+				data = memdb.NewWatchSet()
+			}
 			waited := size >= cpu.Long
 			index, err = cpu.Scan(ctx, size, func(t *cpu.Turn) (uint64, error) {
 				if rows != nil {
 					v.Turn = t
 					defer func() { v.Turn, waited = nil, waited || t.Taken() }()
 				}
-				return run(ws, v)
+				return run(data, v)
 			})
 			if err != nil {
 				return 0, err
 			}
+			read = lastRead{slices.AppendSeq(read.channels[:0], maps.Keys(data)), restored}
 			// After a wait for a turn, the run may have read what was written after the token lost its rights.
 			if ran = v; !waited {
 				break
 			}
+		}
+		for _, ch := range read.channels {
+			ws.Add(ch)
 		}
 		meta.Filtered = ran.Removed && !ran.HidesRemovals()
 		return max(index, changed), nil
 	})
 }
 
+// lastRead describes what a run has read. While that is unchanged, a change of ACLs reruns a blocking query only if its token's rules differ.
+type lastRead struct {
+	channels []<-chan struct{}
+	restored uint64 // state.State.Restored before the run
+}
+
+func (r lastRead) outdated(restored uint64) bool {
+	return restored != r.restored || slices.ContainsFunc(r.channels, func(ch <-chan struct{}) bool {
+		select {
+		case <-ch:
+			return true
+		default:
+			return false
+		}
+	})
+}
+
 // Watch executes a read with the consistency that opts requests. The run callback must add what it reads to ws and return its
 // result's index. For a blocking query, Watch reruns the callback on every change to that data, until the index exceeds
-// opts.MinIndex or the wait time elapses.
+// opts.MinIndex or the wait time elapses. A callback that resolves a token must first call WatchRights.
 //
 // A default-consistency read is valid if the leader still holds its lease afterwards. Without a lease, a quorum must confirm
 // leadership before the read.
@@ -99,7 +132,6 @@ func (s *Backend) Watch(ctx context.Context, opts *rpc.ReadOptions, meta *rpc.Re
 		}
 		otherPolicy := policy != s.DefaultChanged() // a new default policy can change the result without changing the index
 		if s.Config.ACL.Enabled {
-			s.Store.State().ACLs(ws).Stamp() // wake the query when ACLs change
 			ws.Add(policy)
 		}
 		restored := s.Store.State().Restored()

@@ -8,8 +8,9 @@ import (
 )
 
 // maxSelectChannels is the number of channels that wait selects over without memdb's help. Most
-// blocking queries watch no more: an entry or prefix, its tombstones, the ACLs and the default policy.
-const maxSelectChannels = 5
+// blocking queries watch no more: an entry or prefix, its tombstones, the database, the default policy, the token, its
+// block, and two policies or roles.
+const maxSelectChannels = 8
 
 // waiter bounds the total wait of one blocking query. Its timer starts with the first wait.
 type waiter struct {
@@ -37,6 +38,9 @@ func (p *waiter) wait(ctx context.Context, ws memdb.WatchSet) bool {
 	case <-few[2]:
 	case <-few[3]:
 	case <-few[4]:
+	case <-few[5]:
+	case <-few[6]:
+	case <-few[7]:
 	case <-p.timer.C:
 		return false
 	case <-ctx.Done():

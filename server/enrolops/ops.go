@@ -14,6 +14,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"github.com/hashicorp/go-memdb"
@@ -110,6 +111,17 @@ func (s *Ops) lacksToken(in *rpc.EnrolWatchRequest) bool {
 	return s.Secrets(in.Accessors).Digests() != in.Digests.Or(in.Accessors)
 }
 
+// watchTokens adds the deletion and the change of a machine's tokens to ws. It leaves out missing tokens, whose watch others would fire.
+func (s *Ops) watchTokens(ws memdb.WatchSet, accessors trust.Tokens) {
+	watched := s.Store.State().ACLs(ws)
+	accessors.Map(func(accessor string) string {
+		if s.Store.State().ACLs(nil).Token(accessor) != nil {
+			watched.Token(accessor)
+		}
+		return ""
+	})
+}
+
 func (s *Ops) watch(ctx context.Context, in *rpc.EnrolWatchRequest) (*rpc.EnrolWatchReply, error) {
 	if !s.Enrolled() {
 		return nil, s.errNotEnrolled()
@@ -123,7 +135,7 @@ func (s *Ops) watch(ctx context.Context, in *rpc.EnrolWatchRequest) (*rpc.EnrolW
 			return nil, err
 		}
 		ws.Add(id.Changed)
-		s.Store.State().ACLs(ws).Stamp() // adds deletions and changes of tokens to ws
+		s.watchTokens(ws, in.Accessors)
 		want, have := in.Version, id.Version
 		out.Outdated = (want.Clients != "" && want.Clients != have.Clients) || (want.Servers != "" && want.Servers != have.Servers)
 		out.LacksToken = s.lacksToken(in)

@@ -242,6 +242,7 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 		if as.Token = q.Token; as.Token == "" {
 			as.Token = in.Token
 		}
+		s.WatchRights(ws, as.Token)
 		v, err := s.Filter(ctx, as)
 		if err == nil {
 			err = authz.Unchecked(v.Principal.Authorizer, v.Rules)
