@@ -64,8 +64,7 @@ type QueryExecuteRequest struct {
 	Limit   int    // maximum number of instances; 0 means all
 	Connect bool   // return mesh-capable instances, whatever the definition says
 	Origin  QueryOrigin
-	// Brief allows check output to be omitted, which lets the server answer for remote datacenters
-	// from memory.
+	// Brief asks only for what DNS uses; see query.Brief. The server can then answer for remote datacenters from memory.
 	Brief bool
 	// NoFailover asks for the local result only, which is fast. NeedsFailover in the reply says whether the query would have failed
 	// over.
@@ -135,4 +134,5 @@ type QueryRemoteRequest struct {
 	Query   *query.Query
 	Limit   int
 	Connect bool
+	Brief   bool `cbor:",omitempty"` // as in QueryExecuteRequest; release 0.8.0 ignores it
 }

@@ -59,6 +59,7 @@ type Cache struct {
 	emptied    map[key]Answer        // tombstones of entries whose result became empty; at most Config.Names
 	denials    map[key]*denial       // at most Config.Names
 	awaited    map[key]time.Time     // the watched denials, with the time of the last query for each
+	rejections map[key]rejection     // at most Config.Names
 	lru        *list.List            // most recently used first
 	instances  int                   // total number of instances across all entries
 	watched    int                   // number of watched entries
@@ -93,8 +94,9 @@ type entry struct {
 }
 
 func New(cfg Config, fetch Fetch) *Cache {
-	c := &Cache{cfg: cfg, fetch: fetch, entries: map[key]*list.Element{}, lru: list.New(), dirty: make(chan struct{}, 1)}
+	c := &Cache{cfg: cfg, rejections: map[key]rejection{}, entries: map[key]*list.Element{}, lru: list.New(), dirty: make(chan struct{}, 1)}
 	c.emptied, c.denials, c.awaited, c.running = map[key]Answer{}, map[key]*denial{}, map[key]time.Time{}, map[*run]bool{}
+	c.fetch = c.sparing(fetch)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -209,7 +211,7 @@ func (a *Answer) witnessed(clock boottime.Clock, version uint64) uint64 {
 
 // invalidates reports whether an error means that cached results must not be used.
 func invalidates(err error) bool {
-	return errors.Is(err, fault.NotFound) || errors.Is(err, fault.Denied) || errors.Is(err, ErrRefused)
+	return errors.Is(err, fault.NotFound) || errors.Is(err, fault.Denied) || errors.Is(err, ErrRefused) || isRejection(err)
 }
 
 // gone reports whether a fetch returned no instances or an error that invalidates the cache entry.

@@ -33,6 +33,7 @@ type servers struct {
 	calls   int
 	waiting int
 
+	tooLarge bool // the results do not fit into a reply
 	lagging  bool // the results have Answer.Lagging
 	failover bool // the queries have a failover, which finds nothing
 }
@@ -61,6 +62,8 @@ func (s *servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 		switch {
 		case s.refused:
 			return prepared.Answer{}, fault.Newf(fault.Unavailable, "%w", prepared.ErrRefused)
+		case s.tooLarge:
+			return prepared.Answer{}, fault.Newf(fault.Invalid, "the reply is too large")
 		case s.down:
 			return prepared.Answer{}, fault.Newf(fault.Unavailable, "down")
 		case s.frozen, after >= s.index && time.Now().Before(end):

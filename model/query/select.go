@@ -99,21 +99,6 @@ func (f *Failover) Plan(local string, known []string, lost func(datacenter strin
 	return plan
 }
 
-// Brief returns copies of instances in which the checks are collapsed into one with the worst
-// status, so that check output is not sent over the network.
-func Brief(instances []*catalog.Instance) []*catalog.Instance {
-	sum := map[catalog.Status][]*catalog.Check{}
-	out := make([]*catalog.Instance, len(instances))
-	for i, inst := range instances {
-		status := inst.Status()
-		if sum[status] == nil {
-			sum[status] = []*catalog.Check{{Status: status}}
-		}
-		out[i] = &catalog.Instance{Node: inst.Node, Service: inst.Service, Checks: sum[status], HealthySince: inst.HealthySince}
-	}
-	return out
-}
-
 // Limited returns the first limit instances, or all instances if limit is not positive.
 func Limited(instances []*catalog.Instance, limit int) []*catalog.Instance {
 	if limit > 0 && limit < len(instances) {

@@ -178,7 +178,7 @@ func (s *Ops) targetByCall(ctx context.Context, dc string, q *query.Query, in *r
 		opts.MaxStale = cmp.Or(opts.MaxStale, steer.StaleAfter) // the view is current, so some server in dc has a leader
 	}
 	out, err := rpc.Call(ctx, s.Remote, rpc.QueryExecuteRemote,
-		&rpc.QueryRemoteRequest{ReadOptions: opts, Query: q, Limit: in.Limit, Connect: in.Connect})
+		&rpc.QueryRemoteRequest{ReadOptions: opts, Query: q, Limit: in.Limit, Connect: in.Connect, Brief: in.Brief})
 	if errors.Is(err, fault.Denied) {
 		return steer.Target{State: steer.Unknown, Err: err, Lost: st.Lost} // dc may have instances that this token cannot read
 	}

@@ -285,6 +285,9 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 		out.Candidates = &found
 		for n := range found.Sites {
 			found.Sites[n].Instances = shown(found.Sites[n].Instances, q, in.Brief)
+			if in.Brief {
+				found.Sites[n].Failing = briefOthers(found.Sites[n].Failing)
+			}
 		}
 	}
 	return out, nil
@@ -300,6 +303,19 @@ func shown(instances []*catalog.Instance, q *query.Query, brief bool) []*catalog
 		return authz.WithoutSecrets(instances)
 	}
 	return instances
+}
+
+// briefOthers is like query.Brief for failing instances.
+func briefOthers(others []steer.Other) []steer.Other {
+	others = slices.Clone(others)
+	instances := make([]*catalog.Instance, len(others))
+	for n, o := range others {
+		instances[n] = o.Instance
+	}
+	for n, i := range query.Brief(instances) {
+		others[n].Instance = i
+	}
+	return others
 }
 
 // applied returns the position of this server's state.
@@ -345,6 +361,9 @@ func (s *Ops) ExecuteRemote(ctx context.Context, in *rpc.QueryRemoteRequest) (*r
 		// Omit the traffic policy, because the caller applies its own. Omit the failing instances too: they only decide how much
 		// traffic spills over, and none spills from a failover target.
 		found.Policy, found.Sites[0].Failing = nil, nil
+		if in.Brief {
+			out.Instances, found.Sites[0].Instances = query.Brief(out.Instances), query.Brief(found.Sites[0].Instances)
+		}
 		if found.Steered() {
 			out.Candidates = &found
 		}
