@@ -125,7 +125,8 @@ type ACLGetRequest struct {
 // ACLListRequest asks for all policies, roles or auth methods.
 type ACLListRequest struct {
 	ReadOptions
-	Policy string // when listing roles, return only roles linked to this policy
+	Policy string       // when listing roles, return only roles linked to this policy
+	Copy   *CopyRequest `cbor:",omitempty"`
 }
 
 // ACLTokenGetRequest looks up a token by accessor ID.
@@ -148,9 +149,10 @@ type ACLTokenListRequest struct {
 	Policy, Role            string // ID of a linked policy or role
 	AuthMethod, ServiceName string
 	Global                  bool // only tokens that are valid in all datacenters
-	// Paged lets the server end the reply after TokenPage tokens; see ReadMoreTokens. Release 0.7.0 always sends all tokens.
-	Paged bool   `cbor:",omitempty"`
-	After string `cbor:",omitempty"` // only tokens with a greater accessor ID
+	// Paged lets the server end the reply after TokenPage tokens, or fewer large ones; see ReadMoreTokens. Release 0.7.0 always sends all tokens.
+	Paged bool         `cbor:",omitempty"`
+	After string       `cbor:",omitempty"` // only tokens with a greater accessor ID
+	Copy  *CopyRequest `cbor:",omitempty"`
 }
 
 // Wants reports whether t matches the request's filters.
@@ -174,7 +176,8 @@ func (r *ACLTokenListRequest) Wants(t *acl.Token) bool {
 type ACLTokensReply struct {
 	ReadMeta
 	Tokens []*acl.Token
-	More   bool `cbor:",omitempty"` // the reply to a Paged request is incomplete
+	More   bool       `cbor:",omitempty"` // the reply to a Paged request is incomplete
+	Copy   *CopyReply `cbor:",omitempty" json:"-"`
 }
 
 // ACLPolicySetRequest creates a policy or replaces the policy with the same ID.
@@ -193,6 +196,7 @@ type ACLPolicyReply struct {
 type ACLPoliciesReply struct {
 	ReadMeta
 	Policies []*acl.Policy
+	Copy     *CopyReply `cbor:",omitempty" json:"-"`
 }
 
 // ACLRoleSetRequest creates a role or replaces the role with the same ID.
@@ -210,4 +214,5 @@ type ACLRoleReply struct {
 type ACLRolesReply struct {
 	ReadMeta
 	Roles []*acl.Role
+	Copy  *CopyReply `cbor:",omitempty" json:"-"`
 }

@@ -83,7 +83,8 @@ type ConfigListRequest struct {
 	WithPolicies bool `cbor:",omitempty"`
 	WithNetworks bool `cbor:",omitempty"`
 	// AwaitZones asks for HasZones in the reply, and makes a blocking query return as soon as any DNS zone exists.
-	AwaitZones bool `cbor:",omitempty"`
+	AwaitZones bool         `cbor:",omitempty"`
+	Copy       *CopyRequest `cbor:",omitempty"`
 }
 
 // ConfigEntriesReply lists config entries, sorted by kind and name.
@@ -92,6 +93,7 @@ type ConfigEntriesReply struct {
 	Entries  []*configentry.Entry
 	HasZones bool `cbor:",omitempty"` // a DNS zone exists; reported only with AwaitZones
 	// WithPolicies and WithNetworks echo the request. A secondary takes the list for complete only if both are set.
-	WithPolicies bool `cbor:",omitempty"`
-	WithNetworks bool `cbor:",omitempty"`
+	WithPolicies bool       `cbor:",omitempty"`
+	WithNetworks bool       `cbor:",omitempty"`
+	Copy         *CopyReply `cbor:",omitempty" json:"-"`
 }

@@ -113,6 +113,11 @@ func removeSecrets(out any) {
 		out.Entries = slices.DeleteFunc(slices.Clone(out.Entries), func(e *configentry.Entry) bool {
 			return e == nil || e.Kind == configentry.KindInlineCertificate
 		})
+		if out.Copy != nil && out.Copy.Check != nil {
+			out.Copy = new(*out.Copy)
+			out.Copy.Check = new(*out.Copy.Check)
+			out.Copy.Check.Sums.Private = 0
+		}
 	case *rpc.ZoneListReply:
 		out.KeySum = 0
 	case *rpc.PromotionBaseReply:

@@ -220,8 +220,11 @@ func (s *Ops) goneTokens(ctx context.Context, blocks []*acl.Block) (map[string]b
 		return gone, nil
 	}
 	// The primary returns fault.Denied both for a missing token and for a bad replication token. Confirm with the token list.
-	in := &rpc.ACLTokenListRequest{ReadOptions: s.deps.Replicator.PrimaryReadOptions(0), Global: true}
+	in := &rpc.ACLTokenListRequest{ReadOptions: s.deps.Replicator.PrimaryReadOptions(0), Global: true, Paged: true}
 	list, err := rpc.Call(ctx, s.deps.Replicator.Source(), rpc.ACLTokenList, in)
+	if err == nil {
+		err = rpc.ReadMoreTokens(ctx, s.deps.Replicator.Source(), *in, list)
+	}
 	if err != nil {
 		return nil, err
 	}

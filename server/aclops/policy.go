@@ -135,6 +135,9 @@ func (s *Ops) policy(ctx context.Context, in *rpc.ACLGetRequest) (*rpc.ACLPolicy
 }
 
 func (s *Ops) policies(ctx context.Context, in *rpc.ACLListRequest) (*rpc.ACLPoliciesReply, error) {
+	if in.Copy != nil {
+		return s.copyPolicies(ctx, in)
+	}
 	out := new(rpc.ACLPoliciesReply)
 	return out, s.readACLs(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (index uint64, _ error) {
 		index, out.Policies = s.Store.State().ACLs(ws).Policies()
@@ -160,9 +163,7 @@ func (s *Ops) setRole(ctx context.Context, in *rpc.ACLRoleSetRequest) (*rpc.ACLR
 		return nil, fault.Newf(fault.Unknown,
 			"the ACL role %s was written, but another request has deleted it since: create it again if it is needed", r.ID)
 	}
-	shown := *written
-	shown.Policies = policyLinks(written.Policies, now)
-	return &rpc.ACLRoleReply{Role: &shown}, nil
+	return &rpc.ACLRoleReply{Role: withPolicyNames(written, now)}, nil
 }
 
 // prepareRole validates r and assigns an ID if the role is new.
@@ -225,16 +226,18 @@ func (s *Ops) role(ctx context.Context, in *rpc.ACLGetRequest) (*rpc.ACLRoleRepl
 }
 
 func (s *Ops) roles(ctx context.Context, in *rpc.ACLListRequest) (*rpc.ACLRolesReply, error) {
+	if in.Copy != nil {
+		return s.copyRoles(ctx, in)
+	}
 	out := new(rpc.ACLRolesReply)
 	return out, s.readACLs(ctx, &in.ReadOptions, &out.ReadMeta, func(ws memdb.WatchSet) (uint64, error) {
 		now := s.Store.State().ACLs(ws)
 		index, all := now.Roles()
 		out.Roles = nil
 		for _, r := range all {
-			shown := *r
-			shown.Policies = policyLinks(r.Policies, now)
+			shown := withPolicyNames(r, now)
 			if in.Policy == "" || slices.ContainsFunc(shown.Policies, func(l acl.Link) bool { return strings.EqualFold(l.ID, in.Policy) }) {
-				out.Roles = append(out.Roles, &shown)
+				out.Roles = append(out.Roles, shown)
 			}
 		}
 		return index, nil

@@ -12,6 +12,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
+	"consul.internal/server/tablecopy"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 	"github.com/hashicorp/go-memdb"
@@ -23,6 +24,8 @@ const (
 	// tolerates small differences between the clocks of the servers.
 	shortestToken = time.Minute
 	longestToken  = 24 * time.Hour
+	// tokenPageBytes ends a page of large tokens, so that it fits into a reply to any agent.
+	tokenPageBytes = 4 << 20
 )
 
 func (s *Ops) bootstrap(ctx context.Context, in *rpc.ACLBootstrapRequest) (*rpc.ACLTokenReply, error) {
@@ -351,6 +354,9 @@ func (s *Ops) secretHider(t rpc.Target) func(*acl.Token) *acl.Token {
 }
 
 func (s *Ops) tokens(ctx context.Context, in *rpc.ACLTokenListRequest) (*rpc.ACLTokensReply, error) {
+	if in.Copy != nil {
+		return s.copyTokens(ctx, in)
+	}
 	out := new(rpc.ACLTokensReply)
 	if in.ServiceName != "" && (in.Policy != "" || in.Role != "" || in.AuthMethod != "") {
 		return nil, fault.Newf(fault.Invalid, "tokens: can only filter by one of servicename and the others (policy, role, authmethod)")
@@ -360,14 +366,18 @@ func (s *Ops) tokens(ctx context.Context, in *rpc.ACLTokenListRequest) (*rpc.ACL
 		index, all := now.Tokens()
 		hide, clock := s.secretHider(in.Target), time.Now()
 		out.Tokens, out.More = nil, false
+		size := 0
 		for _, t := range all {
 			if t.Expired(clock) || !in.Wants(t) {
 				continue
 			}
-			if out.More = in.Paged && len(out.Tokens) == rpc.TokenPage; out.More {
+			if out.More = in.Paged && (len(out.Tokens) == rpc.TokenPage || size >= tokenPageBytes); out.More {
 				break
 			}
 			out.Tokens = append(out.Tokens, hide(withLinkNames(t, now)))
+			if in.Paged {
+				size += tablecopy.Size(t)
+			}
 		}
 		return index, nil
 	})

@@ -61,6 +61,12 @@ func ConfigWrite(kind, name string) Right {
 // Entry reports whether a config entry may be read.
 func (v *Filter) Entry(e *configentry.Entry) bool { return v.Has(ConfigRead(e.Kind, e.Name)) }
 
+// AllEntries reports whether every possible config entry may be read.
+func (v *Filter) AllEntries() bool {
+	byName := v.Under(acl.Service, "", acl.Read) && v.Under(acl.Intention, "", acl.Read)
+	return byName && v.MayRead(acl.Mesh, "") && v.MayRead(acl.Operator, "")
+}
+
 // Has reports whether the token has read access to r, which comes from ConfigRead.
 func (v *Filter) Has(r Right) bool {
 	if r.Any {

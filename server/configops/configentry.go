@@ -196,6 +196,9 @@ func (s *Ops) get(ctx context.Context, in *rpc.ConfigGetRequest) (*rpc.ConfigEnt
 }
 
 func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigEntriesReply, error) {
+	if in.Copy != nil {
+		return s.copyEntries(ctx, in)
+	}
 	if in.Kind != "" {
 		if err := configentry.CheckKind(in.Kind); err != nil {
 			return nil, err
@@ -212,19 +215,11 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 	rows := state.Rows.ConfigEntries
 	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
 		index, out.Entries = s.Store.State().ConfigEntries().List(ws, in.Kind)
-		if in.AwaitZones {
-			changed, zones := s.Store.State().Zones(ws)
-			if out.HasZones = len(zones) > 0; out.HasZones {
-				index = max(index, changed)
-			}
-		}
+		index = max(index, s.awaitZones(ws, in, out))
 		out.Entries = authz.Readable(v, out.Entries, v.Entry)
 		out.Entries, err = filter.Slice(v.Turn, wanted, out.Entries)
 		if in.Kind == "" && v.Removed {
-			// Fail rather than return a partial list: replication would delete the hidden entries.
-			return 0, acl.ErrMissingPermission(
-				"Permission denied: the token may not see all config entries; " +
-					"it needs service:read and intentions:read for all services, mesh:read and operator:read")
+			return 0, errHiddenEntries()
 		}
 		return index, err
 	})

@@ -8,7 +8,7 @@ import (
 )
 
 // diff compares the current items (have) with the desired ones (want). It returns the items to add
-// or update and the keys to delete. Keys are compared without case, as the store does.
+// or update and the sorted keys to delete. Keys are compared without case, as the store does.
 func diff[T any](have, want []T, key func(T) string, same func(a, b T) bool) (put []T, gone []string) {
 	old := make(map[string]T, len(have))
 	for _, h := range have {

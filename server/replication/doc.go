@@ -4,7 +4,8 @@
 //
 // One datacenter, the primary, accepts the writes of global objects. Their kinds are ACL tokens, policies and roles, config
 // entries, DNS zones and TSIG keys (kinds.go). The leader of each secondary copies each kind with its own blocking query
-// (pull.go). It overwrites what differs, and deletes what the primary lacks. When the primary is lost, an operator promotes a
+// (pull.go), which fetches only the changes (package tablecopy). It overwrites what differs, and deletes what the primary lacks.
+// When the primary is lost, an operator promotes a
 // secondary with "consul federation promote"; nothing is promoted automatically. Datacenters share no consensus. The new primary
 // may thus lack recent writes, and during a partition two primaries may both accept writes.
 //

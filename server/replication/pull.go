@@ -11,6 +11,7 @@ import (
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
+	"consul.internal/server/tablecopy"
 	"go.uber.org/zap"
 )
 
@@ -33,7 +34,7 @@ type puller struct {
 
 	// zones, if non-nil, delays the replication of DNS zones and TSIG keys until the primary has a zone. This saves two blocking
 	// queries per datacenter. The channel is closed and set to nil when a config entry reply reports the first zone.
-	// Only pullEntries uses it.
+	// Only the pull of config entries uses it.
 	zones chan struct{}
 }
 
@@ -78,6 +79,13 @@ func (pl *puller) pull(ctx context.Context, k kind, index uint64) (uint64, error
 	return next, err
 }
 
+// copyRequest returns the request for the changes of a kind after index. An unsaved kind needs all objects; see saveUnreplicated.
+func copyRequest[T any](pl *puller, id promotion.Kind, progress *tablecopy.Progress, index uint64, call tablecopy.Call[T]) tablecopy.Request[T] {
+	return tablecopy.Request[T]{
+		State: pl.Store.State(), Progress: progress, Index: index, Call: call, NeedsAll: func() bool { return pl.unsavedKinds().Has(id) },
+	}
+}
+
 // replicate pulls a kind in a loop, backing off after failures, until ctx is done.
 func (pl *puller) replicate(ctx context.Context, k kind) {
 	name := k.name
@@ -95,7 +103,7 @@ func (pl *puller) replicate(ctx context.Context, k kind) {
 		}
 		if err == nil {
 			if next < index {
-				next = 0 // the primary was restored or replaced: copy everything again
+				next = 0 // the primary was restored or replaced: compare everything again
 			}
 			index, failures = next, 0
 			pl.replications.update(name, func(c *ReplicationStatus) { c.Index, c.Current, c.At, c.Error = index, true, time.Now(), "" })

@@ -6,6 +6,7 @@ import (
 	"consul.internal/internal/logx"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
+	"consul.internal/server/tablecopy"
 	"consul.internal/server/zoneops"
 )
 
@@ -20,6 +21,7 @@ type Replicator struct {
 	replicaMemory  replicaMemory
 	unreplicated   unreplicatedFile
 	promotions     promotions
+	progress       struct{ tokens, policies, roles, entries tablecopy.Progress }
 	keyWarning     logx.Throttle // rate-limits warnOfKeys
 }
 

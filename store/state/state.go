@@ -32,6 +32,7 @@ type database struct {
 	counts    atomic.Pointer[counts]
 	journal   atomic.Pointer[history.Journal]
 	summary   summaryCache
+	changes   changeLogs
 	warmup    atomic.Pointer[warmupUse]                       // cached result of UsesWarmup
 	joined    memo.Table[serviceVersion, []*catalog.Instance] // cached results of ServiceInstances
 	listed    memo.Table[uint64, map[string][]string]         // cached results of Services, by index

@@ -118,6 +118,7 @@ func (t *Txn) Abort() { t.tx.Abort() }
 func (t *Txn) Commit() {
 	t.endEntry()
 	t.writeIndexes()
+	t.logChanges()
 	changes := t.changes()
 	for table := range t.pending {
 		t.flush(table)
