@@ -50,6 +50,7 @@ func (d *Daemon) primaryTokens() (*acl.Resolver, error) {
 		return nil, nil
 	}
 	cfg := resolverConfig(s)
+	cfg.CacheBytes = d.plan.Tokens
 	if s.ACL.TokenReplication || s.Node.PrimaryDatacenter == s.Node.Datacenter {
 		cfg.TTL, cfg.DownPolicy = min(cfg.TTL, replicatedSoon), acl.DownDeny
 	}
