@@ -125,3 +125,16 @@ func TestRecheck(t *testing.T) {
 		pass(time.Second, true, "map[false:1999 unknown:1]")
 	})
 }
+
+func TestTooLargeTokenLosesItsRights(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &servers{}
+		r := resolver(t, s, ResolverConfig{TTL: time.Second})
+		want(t, "a small token", may(t, r, "t"), "yes")
+		s.set(func() { s.err = fault.Because(fault.TooLarge, fault.Newf(fault.Invalid, "the limit")) })
+		time.Sleep(time.Second)
+		if _, err := r.Principal(t.Context(), "t"); !errors.Is(err, fault.Denied) || !strings.Contains(err.Error(), "the limit") {
+			t.Errorf("a token that has outgrown a reply: %v, want a denial that names the limit", err)
+		}
+	})
+}

@@ -53,7 +53,7 @@ type ResolverConfig struct {
 }
 
 // Ask fetches a token's policies from the servers. An error of kind Denied or NotFound means
-// that the secret is unknown; any other error means that no server could be reached.
+// that the secret is unknown, and fault.TooLarge that the token is unusable. Any other error means that no server could be reached.
 type Ask func(ctx context.Context, secret string) (*Resolution, error)
 
 // Resolver maps token secrets to principals and caches the results. It is safe for concurrent use.
@@ -279,6 +279,11 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error)
 		r.tokens.Delete(secret) // even if its TTL has not expired
 		r.noteUnknown(secret, now)
 		f.err = ErrNoToken()
+	case errors.Is(err, fault.TooLarge): // no outage, so the down policy must not keep the former rights
+		changed = true
+		r.tokens.Delete(secret)
+		r.noteUnknown(secret, now)
+		f.err = fault.Newf(fault.Denied, "Permission denied: the policies of the token are too large; give it fewer: %s", err)
 	default:
 		if old != nil && r.UsesExpired() { // extend the entry, so that the next requests do not wait for the servers
 			old.at = now.Add(min(r.cfg.TTL, downPause) - r.cfg.TTL)
