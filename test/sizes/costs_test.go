@@ -57,12 +57,12 @@ func (a *agent) heap(ctx context.Context) (allocated, collections int64) {
 	return int64(numberAfter(text, "# TotalAlloc =")), int64(numberAfter(text, "# NumGC ="))
 }
 
-// measure runs ask and records its cost. A garbage collection costs in proportion to the whole heap, and hits any request, so the
-// leader gets a repeatable request again if a collection has hit it.
+// measure runs ask, and records its cost unless an earlier run of the same name has cost less. Background work and garbage
+// collections hit any request, and a collection costs in proportion to the whole heap. A repeatable request that may have been hit
+// therefore runs again.
 func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable bool, ask func() *answer) (got *answer) {
 	const window = 5 * time.Millisecond
-	ctx, timed := t.Context(), a == w.leader
-	var least cost
+	ctx, timed, key := t.Context(), a == w.leader, a.name+": "+name
 	for try := range 3 {
 		c := cost{Scans: scans}
 		if timed {
@@ -71,7 +71,8 @@ func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable b
 		allocated, collections := a.heap(ctx)
 		before, began := a.cpu(), time.Now()
 		got = ask()
-		if took := time.Since(began); took > 3*time.Second {
+		took := time.Since(began)
+		if took > 3*time.Second {
 			t.Logf("%s took %v", got.asked, took.Round(time.Second))
 		}
 		if timed {
@@ -79,15 +80,26 @@ func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable b
 		}
 		allocatedAfter, collectionsAfter := a.heap(ctx)
 		c.Allocated, c.Collected, c.Reply = allocatedAfter-allocated, timed && collectionsAfter > collections, got.size
-		if try == 0 || !c.Collected || c.CPU < least.CPU {
-			least = c
+		if earlier, ok := w.costs[key]; ok {
+			c = c.least(earlier)
 		}
-		if !repeatable || !c.Collected || c.Allocated > w.memory/16 { // a request of that size causes its own collections
+		w.costs[key] = c
+		aboveFloor := c.Allocated > allocatedFloor || c.CPU > cpuFloor
+		mayBeHit := c.Collected || (try == 0 && aboveFloor && !scans)
+		if !repeatable || !mayBeHit || c.Allocated > 64*mb || w.row == rows()[0] { // the smallest row is compared with no other
 			break
 		}
 	}
-	w.costs[a.name+": "+name] = least
 	return got
+}
+
+// least returns the lower figures of two runs.
+func (c cost) least(other cost) cost {
+	c.Allocated = min(c.Allocated, other.Allocated)
+	if other.CPU < c.CPU {
+		c.CPU, c.Collected = other.CPU, other.Collected
+	}
+	return c
 }
 
 func costsFile(r row) string { return filepath.Join(*costsFlag, fmt.Sprint(r.instances, ".json")) }

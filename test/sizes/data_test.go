@@ -148,7 +148,9 @@ func (r row) addACLs(t *testing.T, w state.ACLWriter) {
 		harness.Must(t, w.PutPolicy(p))
 	}
 	token(*acl.Anonymous())
-	token(acl.Token{AccessorID: id(accessorIDs, r.tokens), SecretID: rootToken, Policies: []acl.Link{{ID: acl.ManagementID}}})
+	root := &acl.Token{AccessorID: id(accessorIDs, r.tokens), SecretID: rootToken, Policies: []acl.Link{{ID: acl.ManagementID}}}
+	root.Seal()
+	harness.Must(t, w.Bootstrap(root, 0))
 	names := policy(r.objects(), "names", readRules(`node_prefix ""`, `service_prefix ""`, `query_prefix ""`))
 	token(acl.Token{AccessorID: id(accessorIDs, r.tokens+1), SecretID: dnsToken, Policies: []acl.Link{names}})
 	for i := range r.objects() {

@@ -53,7 +53,11 @@ func (s *sweep) ask(t *testing.T, c *sweepCase) *answer {
 // run is ask that records the cost and judges the status.
 func (s *sweep) run(t *testing.T, c *sweepCase, repeatable bool) (got *answer, ok bool) {
 	t.Helper()
-	got = s.measure(t, s.at, c.line, c.is("scans"), repeatable, func() *answer { return s.ask(t, c) })
+	if repeatable || s.at == s.leader {
+		got = s.measure(t, s.at, c.line, c.is("scans"), repeatable, func() *answer { return s.ask(t, c) })
+	} else {
+		got = s.ask(t, c)
+	}
 	if err := got.want(c.statuses...); err != nil {
 		t.Error(err)
 		s.judgeSurvival(t)
@@ -84,6 +88,9 @@ func (w *world) judgeSurvival(t *testing.T) {
 // sweepReads compares the leader's answer to each read with that of the other agents.
 func (w *world) sweepReads(t *testing.T) {
 	sweeps := w.sweeps(t)
+	for _, s := range sweeps { // the first lookup of so large a service may miss its deadline, which "status" would report
+		learn(t, func() error { return s.at.resolves(t.Context(), "large.service.dc1.consul") })
+	}
 	for _, c := range readCases(t, "reads.txt") {
 		want, leaderOK := sweeps[0].run(t, c, true)
 		for _, s := range sweeps[1:] {
@@ -109,13 +116,18 @@ func (w *world) sweepReads(t *testing.T) {
 	}
 }
 
-// sweepWrites runs the writes in their order, at one agent after the other.
+// sweepWrites runs the writes in their order, at one agent after the other. A write cannot be repeated alone, so the whole list runs
+// twice at the leader, and only the leader's costs count.
 func (w *world) sweepWrites(t *testing.T) {
 	cases := readCases(t, "writes.txt")
-	for _, s := range w.sweeps(t) {
+	sweeps := w.sweeps(t)
+	if w.row != rows()[0] {
+		sweeps = append(sweeps, sweeps[0])
+	}
+	for pass, s := range sweeps {
 		for _, c := range cases {
 			switch {
-			case (c.is("once") || c.is("elects") || c.is("leaves")) && s.at != w.leader:
+			case (c.is("once") || c.is("elects") || c.is("leaves")) && pass > 0:
 			case c.is("elects"):
 				next := w.follower
 				if w.leaderAddr(t) == next.Addr {
