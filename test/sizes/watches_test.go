@@ -38,7 +38,7 @@ func (w *world) holdWatches(t *testing.T) {
 		held = harness.Good(w.leader.metric(ctx, "consul_rpc_queries_blocking"))(t)
 	}
 	if held < float64(w.watches) {
-		t.Errorf("the leader holds %v watches, want %d", held, w.watches)
+		t.Errorf("%s holds %v watches, want %d; the leader is now %q", w.leader.Addr, held, w.watches, w.leaderAddr(t))
 	}
 
 	before := connections(t, w.follower, w.leader)

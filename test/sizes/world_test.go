@@ -191,9 +191,12 @@ func (w *world) revive(t *testing.T) {
 	if len(dead) > 0 {
 		w.awaitReady(t)
 	}
-	if w.leaderAddr(t) != w.leader.Addr {
-		harness.Late(t, "the leader has lost its leadership")
-		w.awaitReady(t)
+	if w.leaderAddr(t) == w.leader.Addr {
+		return
+	}
+	harness.Late(t, "the leader has lost its leadership")
+	w.awaitReady(t)
+	if w.leaderAddr(t) == w.follower.Addr {
 		w.follower.must(t, "POST", "/v1/operator/raft/transfer-leader", "")
 		w.awaitLeader(t, w.leader)
 	}
