@@ -54,7 +54,8 @@ test-sizes: ### run every route and command, watches and an outage at a ROW of t
 	$(if $(filter file,$(origin BINARY)),$(GO) build -o $(SIZES_BINARY) \
 		-ldflags '$(LDFLAGS) $(if $(DIVISOR),-X consul.internal/rpc/codec.divisor=$(DIVISOR))' ./cmd/consul)
 	CONSUL_BINARY=$(abspath $(SIZES_BINARY)) $(GO) test -count=1 -v -vet=off -timeout 2h $(IN_NAMESPACE) \
-		-run '^Test(EverythingHasACase|Row|Growth)$$/($(RUN))' ./test/sizes -args -sizes.row=$(ROW) -sizes.costs=$(abspath $(BUILD))/sizes
+		-run '^Test(EverythingHasACase|Row|Growth)$$/($(RUN))' ./test/sizes -args -sizes.row=$(ROW) -sizes.divisor=$(or $(DIVISOR),0) \
+		-sizes.costs=$(abspath $(BUILD))/sizes
 
 test-migrate: ### copy KEYS (default 100000) keys, a token for each hundred and all other kinds between two clusters, with two interruptions
 	$(GO) test -count=1 -v -timeout 30m -run '^TestMigrate$$' ./cmd/consul -args -migrate.keys=$(or $(KEYS),100000)

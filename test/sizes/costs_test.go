@@ -86,7 +86,7 @@ func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable b
 		w.costs[key] = c
 		aboveFloor := c.Allocated > allocatedFloor || c.CPU > cpuFloor
 		mayBeHit := c.Collected || (try == 0 && aboveFloor && !scans)
-		if !repeatable || !mayBeHit || c.Allocated > 64*mb || w.row == rows()[0] { // the smallest row is compared with no other
+		if !repeatable || !mayBeHit || c.Allocated > 64*mb || !w.isCompared() {
 			break
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -88,14 +89,14 @@ func (w *world) loadSmallAgent(t *testing.T) {
 	want := w.leader.must(t, "GET", list, "")
 	var readers sync.WaitGroup
 	slowUntil := time.Now().Add(w.observe / 6)
-	for i := range 20 {
-		readers.Go(func() {
-			if err := w.small.readSlowly(t.Context(), list, slowUntil, want); err != nil {
-				t.Errorf("reader %d: %v", i, err)
-			}
-		})
+	errs := make([]error, 20)
+	for i := range errs {
+		readers.Go(func() { errs[i] = w.small.readSlowly(t.Context(), list, slowUntil, want) })
 	}
 	readers.Wait()
+	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
+		t.Errorf("%d slow readers fail; the first: %v", len(errs), errs[0])
+	}
 	w.small.judgeMemory(t)
 	t.Logf("after 20 slow readers of %d KB: at most %d MB resident", want.size/kb, w.small.peak/mb)
 

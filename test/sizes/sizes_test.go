@@ -12,8 +12,9 @@ import (
 )
 
 var (
-	rowFlag   = flag.Int("sizes.row", 0, "the row of the sizing table, as its number of instances")
-	costsFlag = flag.String("sizes.costs", "", "the directory for the costs of each row's requests")
+	rowFlag     = flag.Int("sizes.row", 0, "the row of the sizing table, as its number of instances")
+	divisorFlag = flag.Int("sizes.divisor", 0, "the number by which the binary divides its limits on replies, if any")
+	costsFlag   = flag.String("sizes.costs", "", "the directory for the costs of each row's requests")
 )
 
 // A row is a row of the sizing table, with the data that the test adds to it.
@@ -44,6 +45,9 @@ func rows() []row {
 	}
 }
 
+// isCompared reports whether TestGrowth needs the row's costs.
+func (r row) isCompared() bool { return r.instances > rows()[0].instances }
+
 func chosenRow(t *testing.T) row {
 	if *rowFlag == 0 {
 		harness.RunBy(t, "test-sizes", "it needs root, minutes and gigabytes")
@@ -52,7 +56,11 @@ func chosenRow(t *testing.T) row {
 	if i < 0 {
 		t.Fatalf("the sizing table has no row with %d instances; choose 1000, 30000 or 300000", *rowFlag)
 	}
-	return rows()[i]
+	r, top := rows()[i], rows()[2]
+	if *divisorFlag > 0 { // the limits that follow the memory must be to this row's data what they are to the top row's
+		r.memory = top.memory * int64(*divisorFlag) * int64(r.instances) / int64(top.instances)
+	}
+	return r
 }
 
 // TestRow starts two datacenters with the data of a row, and runs the parts that -run selects.

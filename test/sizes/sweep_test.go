@@ -121,7 +121,7 @@ func (w *world) sweepReads(t *testing.T) {
 func (w *world) sweepWrites(t *testing.T) {
 	cases := readCases(t, "writes.txt")
 	sweeps := w.sweeps(t)
-	if w.row != rows()[0] {
+	if w.isCompared() {
 		sweeps = append(sweeps, sweeps[0])
 	}
 	for pass, s := range sweeps {
