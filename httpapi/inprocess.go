@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/metricsproxy"
+	"consul.internal/internal/memory"
 	"github.com/hashicorp/consul/api"
 )
 
@@ -32,7 +33,7 @@ func NewInProcess(cfg Config, deps Deps, token func() string) (*InProcess, error
 	}
 	client, err := api.NewClient(&api.Config{
 		Address: "agent.internal", Scheme: "http", Token: ownToken,
-		HttpClient: &http.Client{Transport: localTransport{s.Handler(), token}},
+		HttpClient: &http.Client{Transport: localTransport{s.Handler(), token, s.Memory}},
 	})
 	if err != nil {
 		return nil, err
@@ -57,6 +58,7 @@ func inProcessConfig(cfg Config) Config {
 type localTransport struct {
 	handler http.Handler
 	token   func() string
+	memory  *memory.Replies
 }
 
 func (t localTransport) RoundTrip(out *http.Request) (*http.Response, error) {
@@ -75,8 +77,12 @@ func (t localTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 			in.Header.Set("X-Consul-Token", t)
 		}
 	}
-	w := &bufferedResponse{header: http.Header{}}
-	if err := cmp.Or(t.serve(w, in), out.Context().Err()); err != nil {
+	w := &bufferedResponse{header: http.Header{}, limit: t.memory.Share(in.Context()).Largest() / 2} // the caller decodes it
+	err = cmp.Or(t.serve(w, in), out.Context().Err())
+	if w.full {
+		err = t.memory.Refuse("the reply to a watch of the agent is larger than %d MiB: watch less, or allow the agent more memory", w.limit>>20)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if w.code == 0 {
@@ -104,6 +110,8 @@ type bufferedResponse struct {
 	header http.Header
 	code   int
 	body   bytes.Buffer
+	limit  int
+	full   bool // the body would have exceeded limit
 }
 
 func (a *bufferedResponse) Header() http.Header { return a.header }
@@ -116,5 +124,8 @@ func (a *bufferedResponse) WriteHeader(code int) {
 
 func (a *bufferedResponse) Write(p []byte) (int, error) {
 	a.WriteHeader(http.StatusOK)
+	if a.full = a.full || a.body.Len()+len(p) > a.limit; a.full {
+		return 0, io.ErrShortWrite
+	}
 	return a.body.Write(p)
 }

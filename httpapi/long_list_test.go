@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"consul.internal/internal/fault"
 	"consul.internal/internal/memory"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
@@ -98,7 +99,7 @@ func TestBrokenListIsNoResponse(t *testing.T) {
 	defer listening.Close()
 	for name, client := range map[string]*http.Client{
 		"over TCP":   listening.Client(),
-		"in process": {Transport: localTransport{handler: s.Handler()}},
+		"in process": {Transport: localTransport{handler: s.Handler(), memory: s.Memory}},
 	} {
 		resp, err := client.Do(harness.Good(http.NewRequestWithContext(t.Context(), "GET", listening.URL+"/v1/health/state/any", nil))(t))
 		if err == nil {
@@ -108,5 +109,17 @@ func TestBrokenListIsNoResponse(t *testing.T) {
 		if err == nil {
 			t.Errorf("%s: a list that has broken off was read without an error", name)
 		}
+	}
+}
+
+func TestInProcessListIsLimited(t *testing.T) {
+	s := newTestServer(t, &fakeCaller{answer: inParts(longChecks(), nil)}, nil)
+	client := &http.Client{Transport: localTransport{handler: s.Handler(), memory: memory.NewReplies(memory.Plan{LargestReply: 2 << 20})}}
+	resp, err := client.Do(harness.Good(http.NewRequestWithContext(t.Context(), "GET", "http://localhost/v1/health/state/any", nil))(t))
+	if err == nil {
+		_ = resp.Body.Close() // the test has failed anyway
+	}
+	if !errors.Is(err, fault.TooLarge) {
+		t.Errorf("a list beyond the limit: %v, want a refusal", err)
 	}
 }

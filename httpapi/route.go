@@ -11,7 +11,6 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/audit"
-	"consul.internal/internal/memory"
 	"consul.internal/internal/warning"
 	"go.uber.org/zap"
 )
@@ -187,7 +186,7 @@ func (s *Server) wrap(rt edge.Route) http.Handler {
 			r, done = s.cancelOnClose(r)
 			defer done()
 		}
-		account := memory.NewAccount(s.deps.CPU.Admit(r.Context(), rt.Class(r)), 0)
+		account := s.Memory.NewAccount(s.deps.CPU.Admit(r.Context(), rt.Class(r)), 0)
 		defer account.Close()
 		r = r.WithContext(account)
 		if !s.admit(&rt, w, r) {

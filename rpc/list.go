@@ -3,6 +3,8 @@ package rpc
 import (
 	"context"
 	"reflect"
+
+	"consul.internal/internal/memory"
 )
 
 // Listing is a reply that consists of one list, which can be long. Such a reply travels in parts, and an agent can pass on the first
@@ -90,15 +92,28 @@ func Amending(ctx context.Context, reply any, amend func()) context.Context {
 	}})
 }
 
-// Reread repeats a read whose result was dropped for lack of memory. A blocking query has waited already, and does not wait again.
-func Reread(in, out any, call func(in any) error) error {
+// itemBytes is about the memory of a list's item beyond the records that it shares with the state.
+const itemBytes = 64
+
+// ShareOf returns the memory that an agent needs to send a list from its own state.
+func ShareOf(l List) int { return memory.PartsShare + itemBytes*l.Len() }
+
+// Reread drops the result of a read for lack of memory, and repeats the read through call. A blocking query has waited already, and
+// does not wait again. It keeps at least the index of out, which may reflect a change of the token's rules that ended the wait.
+func Reread(ctx context.Context, in, out any, call func(ctx context.Context, in any) error) error {
+	after, meta, dropped := ReadOf(in).MinIndex, MetaOf(out), uint64(0)
+	if meta != nil && after > 0 {
+		dropped = meta.Index
+	}
 	reflect.ValueOf(out).Elem().SetZero()
-	after := ReadOf(in).MinIndex
 	clone := WithToken(in, TokenOf(in))
 	ReadOf(clone).MinIndex = 0
-	err := call(clone)
-	if meta := MetaOf(out); err == nil && meta != nil {
-		meta.NotModified = after > 0 && meta.Index <= after
+	amend := func() {
+		if meta != nil {
+			meta.Index = max(meta.Index, dropped)
+			meta.NotModified = after > 0 && meta.Index <= after
+		}
 	}
-	return err
+	defer amend()
+	return call(Amending(ctx, out, amend), clone)
 }

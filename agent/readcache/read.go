@@ -9,6 +9,7 @@ import (
 	"consul.internal/internal/cpu"
 	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
 	"consul.internal/internal/sleep"
 	"consul.internal/rpc"
 )
@@ -41,6 +42,11 @@ func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Du
 	last, denial := r.usable(ctx) // the token may have expired meanwhile
 	if last == nil {
 		return nil, cmp.Or(denial, err)
+	}
+	if account, size := memory.AccountOf(ctx), decodedBytes*len(last.reply); len(last.reply) >= memory.Small && !account.Afford(size) {
+		if err := account.Await(ctx, size); err != nil {
+			return nil, err
+		}
 	}
 	return cpu.Compute(ctx, len(last.reply)*cpu.Decoding, func() (*Resp, error) { return r.repeat(last, after) })
 }

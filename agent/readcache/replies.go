@@ -19,6 +19,8 @@ const (
 	// patience is how long a read waits for the servers if the last reply could answer it. It is also the pause between the
 	// attempts of a blocking query.
 	patience = time.Second
+	// decodedBytes is about the memory that a request takes for each byte of a reply that it repeats.
+	decodedBytes = 4
 	// maxRefreshes limits the reads that run in the background.
 	maxRefreshes = 256
 )

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
@@ -34,6 +35,7 @@ func (g *Gate) Caller(next rpc.Caller) rpc.Caller {
 	return callerFunc(func(ctx context.Context, operation string, in, out any) error {
 		switch c := rpc.ConnFrom(ctx); {
 		case g.FromBranch(c):
+			memory.AccountOf(ctx).ByBranch()
 			return g.callFromBranch(ctx, next, g.Linked(c), operation, in, out)
 		case g.misusesAlias(c, rpc.TokenOf(in)):
 			return acl.ErrNoToken()

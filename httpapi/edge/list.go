@@ -2,12 +2,14 @@ package edge
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"reflect"
+	"time"
 
 	"consul.internal/internal/cpu"
 	"consul.internal/internal/memory"
@@ -109,13 +111,24 @@ func (p *response) writePart(watch rpc.Watch) error {
 	}
 	defer p.part.Reset()
 	if p.zip == nil {
-		return p.write(p.part.Bytes(), watch)
+		return p.writeTimed(p.part.Bytes(), watch)
 	}
 	defer p.zipped.Reset()
 	if err := cpu.Run(p.ctx, p.part.Len(), func() { _, _ = p.zip.Write(p.part.Bytes()) }); err != nil { // a buffer takes everything
 		return err
 	}
-	return p.write(p.zipped.Bytes(), watch)
+	return p.writeTimed(p.zipped.Bytes(), watch)
+}
+
+// writeTimed is like write, but counts only the time of writing against the write timeout. The parts may come over a narrow path.
+func (p *response) writeTimed(data []byte, watch rpc.Watch) error {
+	began, control := time.Now(), http.NewResponseController(p.w)
+	_ = control.SetWriteDeadline(began.Add(writeTimeoutOf(p.w) - p.writing)) // see LimitWriting
+	err := p.write(data, watch)
+	if p.writing += time.Since(began); err == nil {
+		_ = control.SetWriteDeadline(time.Time{})
+	}
+	return err
 }
 
 // endList ends a list that has begun. A list that has failed gets no end, so that no client can take it for a complete one.
@@ -127,6 +140,7 @@ func (p *response) endList(err error) error {
 		end = p.zipped.Bytes()
 	}
 	if err == nil {
+		LimitWriting(p.w)
 		err = p.write(end, nil)
 	}
 	if err != nil {
@@ -180,7 +194,11 @@ func ReadList[Req, Resp any, P Reply[Resp]](w http.ResponseWriter, r *http.Reque
 		}
 		return p.writeItems(l, watch)
 	}
-	err := b.Caller.Call(rpc.WithOutlet(r.Context(), &rpc.Outlet{Reply: out, Pass: pass}), m.Name, in, out)
+	ctx := rpc.WithOutlet(r.Context(), &rpc.Outlet{Reply: out, Pass: pass})
+	err := b.Caller.Call(ctx, m.Name, in, out)
+	if err == nil && p == nil {
+		err = admitList(ctx, b.Caller, m.Name, in, any(out).(rpc.Listing))
+	}
 	switch {
 	case p != nil && p.begun:
 		return SentResponse{}, p.endList(err)
@@ -189,4 +207,21 @@ func ReadList[Req, Resp any, P Reply[Resp]](w http.ResponseWriter, r *http.Reque
 	}
 	SetMeta(w, r, P(out).Meta())
 	return respond(out)
+}
+
+// longList is the number of items from which even a list of the agent's own records takes much memory while it waits.
+const longList = 1024
+
+// admitList gives a long list a share. If it has to wait for that, it drops the list and reads it again.
+func admitList(ctx context.Context, c rpc.Caller, method string, in any, out rpc.Listing) error {
+	account, size := memory.AccountOf(ctx), rpc.ShareOf(out.List())
+	if out.List().Len() < longList || account.Afford(size) {
+		return nil
+	}
+	return rpc.Reread(ctx, in, out, func(ctx context.Context, in any) error {
+		if err := account.Await(ctx, size); err != nil {
+			return err
+		}
+		return c.Call(ctx, method, in, out)
+	})
 }

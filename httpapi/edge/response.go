@@ -15,7 +15,6 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"consul.internal/internal/cpu"
-	"consul.internal/internal/deadline"
 	"consul.internal/internal/memory"
 	"consul.internal/rpc"
 )
@@ -50,9 +49,10 @@ type response struct {
 	share *memory.Share // nil until the response turns out to be large
 
 	// The other fields are for a list that is sent in parts.
-	begun bool
-	zip   *gzip.Writer // compresses into zipped
-	part  bytes.Buffer
+	begun   bool
+	writing time.Duration // how long the client has taken so far
+	zip     *gzip.Writer  // compresses into zipped
+	part    bytes.Buffer
 	// zipped holds what zip has produced since the last write.
 	zipped bytes.Buffer
 }
@@ -138,7 +138,6 @@ func (p *response) reserve(bytes int) error {
 	if share := p.claim(); share.Bytes() > 0 || share.Grow(bytes) {
 		return nil
 	}
-	deadline.Extend(p.ctx)
 	if err := p.share.Wait(p.ctx, bytes); err != nil {
 		return memory.Busy(err)
 	}
@@ -162,17 +161,19 @@ func (p *response) sendWhole(body []byte) (err error) {
 
 // sendShared sends a body that other responses may share. It returns errNoRoom if that body would take too much memory.
 func (p *response) sendShared(e *EncodedResponse) error {
-	room := memory.Small
+	own := 0
 	if e.size >= cpu.Long {
-		room = max(room, p.claim().Spare())
+		own = p.claim().Bytes()
 	}
-	body, err := e.JSON(p.ctx, room)
+	body, err := e.JSON(p.ctx, p.share)
+	if len(body) >= memory.Small {
+		defer e.hold(p.Memory.OrDefault().Share(p.ctx), len(body))()
+	}
+	if p.share != nil {
+		p.share.Set(own) // hold has taken over what the encoding has added
+	}
 	if err != nil {
 		return err
-	}
-	if len(body) >= memory.Small {
-		p.claim()
-		defer e.hold(p.Memory.OrDefault().Share(p.ctx), len(body))()
 	}
 	zipped := p.mayZip && len(body) >= GzipFrom
 	if zipped {
@@ -190,8 +191,8 @@ func (p *response) writeBody(body []byte, zipped bool) {
 	}
 	p.writeHeader(zipped)
 	var watch rpc.Watch
-	if p.share != nil {
-		watch = p.share.Watch
+	if len(body) >= memory.Small {
+		watch = p.claim().Watch
 	}
 	_ = p.write(body, watch) // an error means that the client has disconnected
 }

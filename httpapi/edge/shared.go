@@ -2,7 +2,6 @@ package edge
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -56,21 +55,26 @@ func (e *EncodedResponse) plain() any {
 // errNoRoom says that a list must be sent in parts.
 var errNoRoom = errors.New("the list is too long to be kept as a whole")
 
-// JSON returns the encoded response, which is shared and must not be changed. It returns errNoRoom instead of encoding a list of more than
-// room bytes.
-func (e *EncodedResponse) JSON(ctx context.Context, room int) ([]byte, error) {
-	if e.json.Load() == nil && e.size > room {
+// JSON returns the encoded response, which is shared and must not be changed. If it has to encode a long list, it charges that to
+// share, or returns errNoRoom. A nil share limits nothing.
+func (e *EncodedResponse) JSON(ctx context.Context, share *memory.Share) ([]byte, error) {
+	if share != nil && e.json.Load() == nil && e.size > max(share.Spare(), memory.Small) {
 		return nil, errNoRoom
 	}
 	return e.once(ctx, &e.json, e.size, func() ([]byte, error) {
 		v := e.value()
 		l, ok := asList(v)
-		if !ok || e.size < cpu.Long {
+		if !ok || share == nil {
 			return json.Marshal(v)
 		}
 		b := bytes.NewBuffer(make([]byte, 0, e.size))
-		if err := l.encode(b, room, true, false); err != nil || !l.done() { // the estimate may have been too low
-			return nil, cmp.Or(err, errNoRoom)
+		for !l.done() { // the estimate may be too low
+			if b.Len() >= memory.Small && !share.Try(max(e.size, b.Len()+memory.Small)) {
+				return nil, errNoRoom
+			}
+			if err := l.encode(b, b.Len()+memory.Small, l.next == 0, false); err != nil {
+				return nil, err
+			}
 		}
 		return append(b.Bytes(), closing(false)...), nil
 	})

@@ -63,7 +63,7 @@ func do(t *testing.T, c *caller, events keys.Events, method, target, body string
 				v = under.Value
 			}
 			if encoded, ok := v.(*edge.EncodedResponse); ok {
-				body, err := encoded.JSON(r.Context(), 1<<30)
+				body, err := encoded.JSON(r.Context(), nil)
 				if err != nil {
 					t.Error(err)
 				}

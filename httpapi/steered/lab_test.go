@@ -176,7 +176,7 @@ func (l *lab) get(query string) (out reply) {
 	if err != nil {
 		return reply{text: strconv.Itoa(edge.StatusOf(err))}
 	}
-	body, _ := v.(*edge.EncodedResponse).JSON(r.Context(), 1<<30)
+	body, _ := v.(*edge.EncodedResponse).JSON(r.Context(), nil)
 	if err := json.Unmarshal(body, &out.entries); err != nil || out.entries == nil {
 		l.t.Errorf("%s is not a list: %v", body, err)
 	}

@@ -198,7 +198,7 @@ func TestListOmitsSwitchWhoseReadFails(t *testing.T) {
 		want    string
 	}{{nil, `{"web":["a","traefik.enable=true"]}`}, {fault.Unavailable, `{"web":["a"]}`}} {
 		l.failures["dc2"] = tt.standby
-		if got, _ := l.list(t.Context(), "").body.JSON(t.Context(), 1<<30); string(got) != tt.want {
+		if got, _ := l.list(t.Context(), "").body.JSON(t.Context(), nil); string(got) != tt.want {
 			t.Errorf("with the error %v in dc2, the list is %s, want %s", tt.standby, got, tt.want)
 		}
 	}

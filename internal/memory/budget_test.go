@@ -20,13 +20,14 @@ func waitFor(t *testing.T, s *Share, bytes int) (granted func() bool) {
 	}
 }
 
-func reading(t *testing.T, hop int) context.Context {
-	return NewAccount(cpu.New(func() int { return 1 }).Admit(t.Context(), cpu.Read), hop)
+func reading(t *testing.T, r *Replies, hop int) context.Context {
+	return r.NewAccount(cpu.New(func() int { return 1 }).Admit(t.Context(), cpu.Read), hop)
 }
 
 func TestSharesWaitInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ctx := NewReplies(Plan{Replies: 100, LargestReply: 100}), reading(t, 0)
+		r := NewReplies(Plan{Replies: 100, LargestReply: 100})
+		ctx := reading(t, r, 0)
 		first := r.Share(ctx)
 		if first.Try(51) || !first.Try(50) || !first.Grow(80) {
 			t.Fatalf("an idle budget of 100 gave %d, want 50 by Try and 80 by Grow", first.Bytes())
@@ -41,6 +42,10 @@ func TestSharesWaitInOrder(t *testing.T) {
 		if branch := waitFor(t, r.Share(OfBranch(ctx)), 20); !branch() {
 			t.Error("the reply of a branch takes the budget of users' reads")
 		}
+		caller := r.NewAccount(t.Context(), 0)
+		if caller.ByBranch(); !waitFor(t, r.Share(caller), 20)() {
+			t.Error("the call of a branch takes the budget of the agent's own work")
+		}
 		if first.Release(); !large() || !small() {
 			t.Errorf("after the release: %+v, want both shares granted", r.Load())
 		}
@@ -50,8 +55,9 @@ func TestSharesWaitInOrder(t *testing.T) {
 func TestEachStageCanGoOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := NewReplies(Plan{Replies: 100, LargestReply: 100})
-		r.Share(reading(t, 1)).Set(100)
-		same, next, second := waitFor(t, r.Share(reading(t, 1)), 10), waitFor(t, r.Share(reading(t, 2)), 10), waitFor(t, r.Share(reading(t, 2)), 10)
+		r.Share(reading(t, r, 1)).Set(100)
+		same := waitFor(t, r.Share(reading(t, r, 1)), 10)
+		next, second := waitFor(t, r.Share(reading(t, r, 2)), 10), waitFor(t, r.Share(reading(t, r, 2)), 10)
 		if same() || !next() || second() {
 			t.Errorf("granted: same stage %t, next stage %t and %t; want only the first of the next stage", same(), next(), second())
 		}
@@ -60,7 +66,8 @@ func TestEachStageCanGoOn(t *testing.T) {
 
 func TestCanceledWaitLetsOthersPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ctx := NewReplies(Plan{Replies: 100, LargestReply: 100}), reading(t, 0)
+		r := NewReplies(Plan{Replies: 100, LargestReply: 100})
+		ctx := reading(t, r, 0)
 		r.Share(ctx).Set(50)
 		brief, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -76,7 +83,8 @@ func TestCanceledWaitLetsOthersPass(t *testing.T) {
 
 func TestIdleHolderGivesWayOnlyToWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, ctx := NewReplies(Plan{Replies: 100, LargestReply: 100}), reading(t, 0)
+		r := NewReplies(Plan{Replies: 100, LargestReply: 100})
+		ctx := reading(t, r, 0)
 		held := r.Share(ctx)
 		held.Set(100)
 		AccountOf(ctx).Keep(held)
@@ -91,7 +99,8 @@ func TestIdleHolderGivesWayOnlyToWaiters(t *testing.T) {
 }
 
 func TestClosedAccountKeepsNothing(t *testing.T) {
-	r, ctx := NewReplies(Plan{Replies: 100, LargestReply: 100}), reading(t, 0)
+	r := NewReplies(Plan{Replies: 100, LargestReply: 100})
+	ctx := reading(t, r, 0)
 	for _, bytes := range []int{10, 30, 20} {
 		s := r.Share(ctx)
 		s.Set(bytes)

@@ -3,7 +3,6 @@ package memory
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,20 +20,21 @@ const (
 	largestOfBranch = 128 << 20
 )
 
-// Replies has the budgets for the large replies that are in progress at one agent. Users' reads, urgent work and the replies of
-// branches have one budget each, so that none of them can hold up another.
+// Replies has the budgets for the large replies that are in progress at one agent. Users' reads, urgent work, the replies of
+// branches and those to branches have one budget each, so that none of them can hold up another.
 type Replies struct {
-	ordinary, urgent, branches budget
-	refused                    atomic.Uint64
-	lastRefusal                atomic.Pointer[Refusal]
+	ordinary, urgent, ofBranches, toBranches budget
+	refused                                  atomic.Uint64
+	lastRefusal                              atomic.Pointer[Refusal]
 }
 
 // NewReplies returns the budgets of a plan.
 func NewReplies(p Plan) *Replies {
 	return &Replies{
-		ordinary: budget{size: p.Replies, largest: p.LargestReply},
-		urgent:   budget{size: p.Replies / 4, largest: p.LargestReply},
-		branches: budget{size: p.Replies / 4, largest: min(p.LargestReply, largestOfBranch)},
+		ordinary:   budget{size: p.Replies, largest: p.LargestReply},
+		urgent:     budget{size: p.Replies / 4, largest: p.LargestReply},
+		ofBranches: budget{size: p.Replies / 4, largest: min(p.LargestReply, largestOfBranch)},
+		toBranches: budget{size: p.Replies / 4, largest: min(p.LargestReply, largestOfBranch)},
 	}
 }
 
@@ -55,7 +55,7 @@ type Load struct {
 // Load returns the sums over all budgets.
 func (r *Replies) Load() Load {
 	l := Load{Refused: r.refused.Load()}
-	for _, b := range []*budget{&r.ordinary, &r.urgent, &r.branches} {
+	for _, b := range []*budget{&r.ordinary, &r.urgent, &r.ofBranches, &r.toBranches} {
 		used, waiting := b.load()
 		l.Bytes, l.Waiting = l.Bytes+used, l.Waiting+waiting
 	}
@@ -92,14 +92,17 @@ func OfBranch(ctx context.Context) context.Context { return context.WithValue(ct
 
 // Share returns an empty share of the budget for the work of ctx.
 func (r *Replies) Share(ctx context.Context) *Share {
-	s := &Share{budget: &r.ordinary}
-	if ctx.Value(branchKey{}) != nil {
-		s.budget = &r.branches
-	} else if class := cpu.ClassOf(ctx); class == cpu.Urgent || class == cpu.Internal {
-		s.budget = &r.urgent
-	}
-	if a := AccountOf(ctx); a != nil {
+	s, a := &Share{budget: &r.ordinary}, AccountOf(ctx)
+	if a != nil {
 		s.stage = a.stage
+	}
+	switch class := cpu.ClassOf(ctx); {
+	case ctx.Value(branchKey{}) != nil:
+		s.budget = &r.ofBranches
+	case a != nil && a.ofBranch.Load(): // whatever class it claims
+		s.budget = &r.toBranches
+	case class == cpu.Urgent || class == cpu.Internal:
+		s.budget = &r.urgent
 	}
 	return s
 }
@@ -108,95 +111,4 @@ func (r *Replies) Share(ctx context.Context) *Share {
 func Busy(cause error) error {
 	return fault.Newf(fault.Overloaded, "other large replies have used up the agent's memory for replies in progress: "+
 		"ask for less at a time, or allow the agent more memory: %v", cause)
-}
-
-// Account is the context of one request. It keeps the share of a reply from its arrival until the request passes it on. Its
-// methods are safe for concurrent use, and for a nil Account.
-type Account struct {
-	context.Context
-	stage int
-
-	mu     sync.Mutex
-	kept   *Share
-	stop   func() // ends the Watch of kept
-	closed bool
-}
-
-type accountKey struct{}
-
-// NewAccount returns the Account of a request that has visited a number of servers. The caller must close it.
-func NewAccount(ctx context.Context, hop int) *Account {
-	return &Account{Context: ctx, stage: min(hop, stages-1)}
-}
-
-// Value implements context.Context.
-func (a *Account) Value(key any) any {
-	if key == (accountKey{}) {
-		return a
-	}
-	return a.Context.Value(key)
-}
-
-// AccountOf returns the Account of ctx, or nil.
-func AccountOf(ctx context.Context) *Account {
-	a, _ := ctx.Value(accountKey{}).(*Account)
-	return a
-}
-
-// Keep takes over a share. Of several shares it keeps the largest. A request that turns to other work loses it like a stalled reader.
-func (a *Account) Keep(s *Share) {
-	if a == nil {
-		s.Release()
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.closed || s.Bytes() == 0 || (a.kept != nil && a.kept.Bytes() >= s.Bytes()) {
-		s.Release()
-		return
-	}
-	if old := a.take(); old != nil {
-		old.Release()
-	}
-	a.kept, a.stop = s, s.Watch(s.Release)
-}
-
-// take returns the kept share, or nil. The caller holds a.mu.
-func (a *Account) take() *Share {
-	s := a.kept
-	if s != nil {
-		a.stop()
-		a.kept = nil
-	}
-	return s
-}
-
-// Claim hands out the kept share, or else an empty one. The caller must release it.
-func (r *Replies) Claim(ctx context.Context) *Share {
-	if a := AccountOf(ctx); a != nil {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if s := a.take(); s != nil {
-			return s
-		}
-	}
-	return r.Share(ctx)
-}
-
-// Release gives up the kept share. A request does so before it waits.
-func (a *Account) Release() { a.release(false) }
-
-// Close gives up the kept share, and any that comes later.
-func (a *Account) Close() { a.release(true) }
-
-func (a *Account) release(final bool) {
-	if a == nil {
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.closed = a.closed || final
-	if s := a.take(); s != nil {
-		s.Release()
-	}
 }

@@ -167,6 +167,7 @@ func (c *Conn) explain(ctx context.Context, err error, req *outgoingMessage, rep
 		return fmt.Errorf("reply of server %s cannot be decoded: %w", c.cfg.Addr, rep.err)
 	}
 	if said := fromWire(err, rep.trailer); said != nil {
+		noteDropped(rep.trailer, rep.body)
 		return said
 	}
 	if st := status.Convert(err); st.Code() == codes.ResourceExhausted && ctx.Err() == nil {

@@ -75,6 +75,10 @@ func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string
 	if err := receiveWhole(s, rep); err != nil || rep.err != nil {
 		return err
 	}
+	if rep.isHead && has == roomSmall {
+		rep.err = errors.New("it is a list in parts, for which this agent has not asked")
+		return nil
+	}
 	if rep.isHead {
 		deadline.Extend(ctx)
 		return rep.receiver.receiveParts(s, rep)

@@ -2,11 +2,13 @@ package remote
 
 import (
 	"context"
+	"strconv"
 
 	"google.golang.org/grpc/metadata"
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/memory"
+	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 )
 
@@ -26,6 +28,8 @@ import (
 // its HTTP client, and goes on with 1.5 MB. The follower does the same between the leader and the client agent.
 const (
 	roomHeader = "consul-room"
+	// indexTrailer carries the index of a reply that was dropped; see rpc.Reread.
+	indexTrailer = "consul-index"
 	// headMark begins the head of a list. No CBOR value begins with this byte.
 	headMark = 0xfc
 	// needsRoom is the reason of the refusal that makes a caller wait for a share.
@@ -51,6 +55,13 @@ func roomOf(ctx context.Context) room {
 		return roomLarge
 	}
 	return roomSmall
+}
+
+// noteDropped copies the index of a dropped reply from the trailer into out.
+func noteDropped(trailer metadata.MD, out any) {
+	if values, meta := trailer.Get(indexTrailer), rpc.MetaOf(out); len(values) > 0 && meta != nil {
+		meta.Index, _ = strconv.ParseUint(values[0], 10, 64) // 0 has no effect
+	}
 }
 
 func errNeedsRoom() error {

@@ -56,7 +56,10 @@ func (r *receiver) receive(ctx context.Context, in any, attempt func(in any, has
 		if err := r.shareFor(ctx).Wait(ctx, max(r.wanted, memory.PartsShare)); err != nil {
 			return memory.Busy(err)
 		}
-		err = rpc.Reread(in, r.out, func(in any) error { return attempt(in, has) })
+		err = rpc.Reread(ctx, in, r.out, func(ctx context.Context, in any) error {
+			r.outlet = rpc.OutletFor(ctx, r.out)
+			return attempt(in, has)
+		})
 	}
 	if r.share != nil && (err != nil || r.length < smallReply()) {
 		r.share.Release()
@@ -94,9 +97,11 @@ func (r *receiver) admit(ctx context.Context, length, bytes int, isPart bool) er
 	case total > limit:
 		return r.replies.Refuse("the reply to %s needs more than the %d MiB that this agent allows one reply: "+
 			"ask for less, or allow the agent more memory", r.method, limit>>20)
-	case r.passes && (r.passed || bytes <= max(memory.PartsShare/2, share.Bytes()-memory.PartsShare)):
+	case r.passes && bytes <= max(memory.PartsShare/2, share.Bytes()-memory.PartsShare), r.passed && bytes <= 2*memory.PartsShare:
 		share.Set(max(share.Bytes(), r.held+streamWindow+bytes))
 	case share.Grow(need):
+	case r.passed:
+		return memory.Busy(errors.New("an item is very large"))
 	case r.isRead:
 		r.wanted = memory.PartsShare + min(2*total, limit)
 		return errOutgrown

@@ -14,9 +14,6 @@ import (
 	"consul.internal/rpc/codec"
 )
 
-// itemBytes is about the memory of a list's item beyond the records that it shares with the state.
-const itemBytes = 64
-
 // replier performs one incoming call, and sends its reply.
 type replier struct {
 	*Server
@@ -35,51 +32,41 @@ func (r *replier) serve(ctx context.Context, in any) error {
 	if _, isList := r.out.(rpc.Listing); isList && mayDrop && r.room != roomUnknown {
 		ctx = r.withOutlet(ctx)
 	}
-	perform := func(in any) error { return r.deps.Handler.Call(ctx, r.op.Name, in, r.out) }
-	if err := perform(in); err != nil || r.begun {
+	if err := r.deps.Handler.Call(ctx, r.op.Name, in, r.out); err != nil || r.begun {
 		return err
 	}
 	if !isRead {
 		ctx = cpu.Exempt(context.WithoutCancel(ctx)) // a write has happened, so its reply must not wait
 	}
 	size := cpu.SizeOf(r.out)
-	if isWhole := r.room == roomUnknown || (r.room == roomSmall && !mayDrop); isWhole || size < smallReply() {
+	if size < smallReply() {
 		encoded, err := r.encode(ctx, size, r.out)
 		if err != nil {
 			return err
 		}
-		if size = len(encoded); isWhole || size < smallReply() {
-			return r.sendWhole(ctx, encoded)
+		if size = len(encoded); size < smallReply() {
+			return r.sendSmall(ctx, encoded)
 		}
 	}
-	if r.room == roomSmall {
+	if r.room == roomSmall && mayDrop {
 		return errNeedsRoom()
 	}
 	deadline.Extend(ctx)
-	if l, isList := r.out.(rpc.Listing); isList {
-		size = memory.PartsShare/2 + itemBytes*l.List().Len()
+	if l, isList := r.out.(rpc.Listing); isList && r.room == roomLarge {
+		size = rpc.ShareOf(l.List())
 	}
-	share := r.deps.Memory.Claim(ctx)
-	defer func() { share.Release() }()
-	switch {
-	case share.Bytes() > 0 || share.Grow(size): // the call that has fetched the reply has paid for it
-	case !mayDrop:
-		share.Set(size)
-	default:
-		err := rpc.Reread(in, r.out, func(in any) error {
-			if err := share.Wait(ctx, size); err != nil {
-				return memory.Busy(err)
+	if account := memory.AccountOf(ctx); !account.Afford(size) && mayDrop {
+		err := rpc.Reread(ctx, in, r.out, func(ctx context.Context, in any) error {
+			if err := account.Await(ctx, size); err != nil {
+				return err
 			}
-			memory.AccountOf(ctx).Keep(share) // a forwarded read gives it up before it waits
-			share = r.deps.Memory.Share(ctx)
-			return perform(in)
+			return r.deps.Handler.Call(ctx, r.op.Name, in, r.out)
 		})
 		if err != nil || r.begun {
 			return err
 		}
-		share = r.deps.Memory.Claim(ctx)
 	}
-	return r.sendLarge(ctx, share)
+	return r.sendLarge(ctx)
 }
 
 // withOutlet lets a forwarded call send on its parts as they arrive.
@@ -96,12 +83,7 @@ func (r *replier) encode(ctx context.Context, size int, v any) ([]byte, error) {
 	})
 }
 
-// sendWhole sends a reply as one message.
-func (r *replier) sendWhole(ctx context.Context, encoded []byte) error {
-	if len(encoded) > codec.MaxMessage {
-		return r.deps.Memory.Refuse("the reply to %s has %d bytes, and an agent of an older release accepts only %d: upgrade that agent",
-			r.op.Name, len(encoded), codec.MaxMessage)
-	}
+func (r *replier) sendSmall(ctx context.Context, encoded []byte) error {
 	if infoOf(r.stream.Context()).sender.takesLong(encoded) {
 		deadline.Extend(ctx)
 	}
@@ -109,8 +91,10 @@ func (r *replier) sendWhole(ctx context.Context, encoded []byte) error {
 	return sendMessage(r.stream, &outgoingMessage{encoded: encoded})
 }
 
-func (r *replier) sendLarge(ctx context.Context, share *memory.Share) error {
-	if _, isList := r.out.(rpc.Listing); isList {
+func (r *replier) sendLarge(ctx context.Context) error {
+	share := r.deps.Memory.Claim(ctx)
+	defer share.Release()
+	if _, isList := r.out.(rpc.Listing); isList && r.room == roomLarge {
 		return r.sendItems(ctx, share.Watch)
 	}
 	encoded, err := r.encode(ctx, cpu.SizeOf(r.out), r.out)
@@ -119,7 +103,33 @@ func (r *replier) sendLarge(ctx context.Context, share *memory.Share) error {
 	}
 	share.Set(max(share.Bytes(), len(encoded)))
 	r.hush()
-	return r.sendInPieces(encoded, share.Watch)
+	if r.room == roomLarge {
+		return r.sendInPieces(encoded, share.Watch)
+	}
+	return r.sendWhole(encoded, share.Watch)
+}
+
+// sendWhole sends a large reply to a caller that takes no pieces, other than those of a paced connection. gRPC keeps such a message
+// until it is read or the connection ends, so a caller that has to give way loses its connection.
+func (r *replier) sendWhole(encoded []byte, watch rpc.Watch) error {
+	info := infoOf(r.stream.Context())
+	switch {
+	case len(encoded) > codec.MaxMessage:
+		return r.deps.Memory.Refuse("the reply to %s has %d bytes, and an agent of an older release accepts only %d: upgrade that agent",
+			r.op.Name, len(encoded), codec.MaxMessage)
+	case info.sender != nil:
+		return r.sendInPieces(encoded, watch)
+	}
+	defer watch(func() { r.wg.Go(func() { _ = info.conn.Close() }) })() // the error does not matter
+	msg := &outgoingMessage{encoded: encoded, written: make(signalingPool)}
+	if err := sendMessage(r.stream, msg); err != nil || len(encoded) < medium {
+		return err
+	}
+	select {
+	case <-msg.written:
+	case <-r.stream.Context().Done():
+	}
+	return nil
 }
 
 // sendItems empties the list of the reply, and sends it in parts. The first call also sends the head.
@@ -155,12 +165,12 @@ func (r *replier) sendItems(ctx context.Context, watch rpc.Watch) error {
 
 // sendInPieces sends a message of any size. gRPC would buffer a whole message at the caller, beyond the flow control window.
 func (r *replier) sendInPieces(encoded []byte, watch rpc.Watch) error {
-	if len(encoded) <= 2*memory.Small {
-		return r.sendWatched(encoded, watch)
-	}
 	size := memory.Small
 	if infoOf(r.stream.Context()).sender != nil {
-		size = pacedPiece
+		size = pacedPiece // on a narrow path, each piece counts as progress
+	}
+	if len(encoded) <= 2*size {
+		return r.sendWatched(encoded, watch)
 	}
 	for piece := range piecesOf(encoded, size) {
 		if err := r.sendWatched(piece, watch); err != nil {

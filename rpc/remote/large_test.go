@@ -140,6 +140,28 @@ func TestLargeRepliesArriveWhole(t *testing.T) {
 	}
 }
 
+// TestRereadKeepsTheIndexOfTheWait covers a wait that a change of the token's rules has ended. A plain read knows nothing of that.
+func TestRereadKeepsTheIndexOfTheWait(t *testing.T) {
+	inSite(t, func(s *site) {
+		list, atFollower := names(5), budgets(4)
+		leader := s.serve("10.0.0.1", budgets(4), atFollower, func(_ context.Context, _ string, in, out any) error {
+			*out.(*rpc.KeyNamesReply) = rpc.KeyNamesReply{Names: list, Index: max(7, 2*rpc.ReadOf(in).MinIndex)}
+			return nil
+		})
+		follower := s.serve("10.0.0.2", atFollower, budgets(4), leader.Call)
+		out := new(rpc.KeyNamesReply)
+		ctx := rpc.WithOutlet(s.reading(), &rpc.Outlet{Reply: out, Pass: func(rpc.Watch) error {
+			if out.Index != 14 || out.NotModified {
+				return fmt.Errorf("a part has %+v, want the index 14", out.ReadMeta)
+			}
+			return nil
+		}})
+		if err := follower.Call(ctx, rpc.KeyNames.Name, &rpc.KeyListRequest{MinIndex: 7}, out); err != nil || out.Index != 14 {
+			s.Errorf("got the index %d and %v, want 14", out.Index, err)
+		}
+	})
+}
+
 func TestReplyBeyondTheLimitIsRefusedAndCounted(t *testing.T) {
 	inSite(t, func(s *site) {
 		small := budgets(4)

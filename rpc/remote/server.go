@@ -7,17 +7,18 @@ import (
 	"io"
 	"net"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"sync"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/memory"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
 )
 
 // pathPrefix precedes the operation name in the HTTP/2 request path.
@@ -124,10 +125,14 @@ func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operatio
 	ctx, hush, cancel := withCallDeadline(ctx, ss)
 	defer cancel()
 	defer hush()
-	account := memory.NewAccount(s.deps.CPU.Admit(ctx, callClass(ctx, op.Name, in.body)), Hop(ctx))
+	account := s.deps.Memory.NewAccount(s.deps.CPU.Admit(ctx, callClass(ctx, op.Name, in.body)), Hop(ctx))
 	defer account.Close()
 	r := &replier{Server: s, stream: ss, op: op, out: op.NewOut(), room: roomOf(ctx), hush: hush}
-	return r.serve(account, in.body)
+	err := r.serve(account, in.body)
+	if meta := rpc.MetaOf(r.out); meta != nil && errors.Is(err, needsRoom) {
+		ss.SetTrailer(metadata.Pairs(indexTrailer, strconv.FormatUint(meta.Index, 10)))
+	}
+	return err
 }
 
 func ping(ss grpc.ServerStream) error {
