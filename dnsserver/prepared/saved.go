@@ -23,9 +23,8 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// The file contains a magic number, the CRC32C of the rest (Castagnoli, RFC 3720 appendix B.4), and
-// a CBOR list of results, the most recently used first. It is small, and is rewritten after
-// each change.
+// The file contains a magic number, the CRC32C of a list (Castagnoli, RFC 3720 appendix B.4), and that list of results in CBOR, the
+// most recently used first. Patches may follow. Release 0.8.0 takes them for damage, and so never serves the results before them.
 const (
 	fileMagic = "cPq1"
 	fileHead  = len(fileMagic) + 4
@@ -94,12 +93,12 @@ func (c *Cache) Open(_ context.Context, path, owner string, log *zap.Logger) err
 	return nil
 }
 
-// save rewrites the file after changes, and flushes any pending changes on Close.
+// save updates the file after changes, and flushes any pending changes on Close.
 //
 // It writes at once and pauses afterwards. An unwatched result changes only when it is queried, so the saved result can be arbitrarily
 // old, and a crash before the write would bring it back.
 func (c *Cache) save(path string, log *zap.Logger) {
-	failing := false
+	failing, f := false, &file{path: path}
 	for ended := false; !ended; {
 		select {
 		case <-c.dirty:
@@ -110,7 +109,7 @@ func (c *Cache) save(path string, log *zap.Logger) {
 		}
 		ended = c.ctx.Err() != nil
 		began, changes := time.Now(), c.changes.Load()
-		err := c.write(path)
+		err := f.write(c.content())
 		pause := saveShare * time.Since(began)
 		if err != nil {
 			c.markDirty()
@@ -143,29 +142,20 @@ func (c *Cache) markDirty() {
 	notify.Signal(c.dirty)
 }
 
-func (c *Cache) write(path string) error {
+// content returns what the file should have.
+func (c *Cache) content() (owner string, results, tombstones []savedResult) {
 	c.mu.Lock()
-	all := make([]savedResult, 0, len(c.entries))
+	defer c.mu.Unlock()
 	for el := c.lru.Front(); el != nil; el = el.Next() {
 		e := el.Value.(*entry)
-		all = append(all, c.saved(e.key, e.answer))
+		results = append(results, c.saved(e.key, e.answer))
 	}
-	tombstones := savedResult{Owner: c.owner}
 	for k, a := range c.emptied {
 		if a.Index > 0 { // a refusal has no position
-			tombstones.Emptied = append(tombstones.Emptied, c.saved(k, a))
+			tombstones = append(tombstones, c.saved(k, a))
 		}
 	}
-	if len(tombstones.Emptied) > 0 {
-		all = append(all, tombstones)
-	}
-	c.mu.Unlock()
-	raw, err := cbor.Marshal(all)
-	if err != nil {
-		return fmt.Errorf("encode: %w", err)
-	}
-	head := binary.LittleEndian.AppendUint32([]byte(fileMagic), checksum(raw))
-	return durable.WriteFile(path, append(head, raw...))
+	return c.owner, results, tombstones
 }
 
 func checksum(raw []byte) uint32 { return crc32.Checksum(raw, crc32.MakeTable(crc32.Castagnoli)) }
@@ -195,17 +185,18 @@ func decode(data []byte) ([]savedResult, error) {
 		return nil, fault.Newf(fault.Invalid,
 			"the file of cached query results is not in the format of this version; it is replaced by new results")
 	}
-	if binary.LittleEndian.Uint32(data[len(fileMagic):]) != checksum(data[fileHead:]) {
-		return nil, fault.Newf(fault.Invalid,
-			"the file of cached query results is damaged: its checksum is wrong; it is replaced by new results")
-	}
 	dec, err := cbor.DecOptions{DefaultMapType: reflect.TypeFor[map[string]any]()}.DecMode()
 	if err != nil {
 		return nil, err
 	}
 	var list []savedResult
-	if err := dec.Unmarshal(data[fileHead:], &list); err != nil {
-		return nil, fault.With(fault.Invalid, err)
+	patches, err := dec.UnmarshalFirst(data[fileHead:], &list)
+	if err != nil || binary.LittleEndian.Uint32(data[len(fileMagic):]) != checksum(data[fileHead:len(data)-len(patches)]) {
+		return nil, fault.Newf(fault.Invalid,
+			"the file of cached query results is damaged: its checksum is wrong; it is replaced by new results")
+	}
+	if list, err = applyPatches(dec, list, patches); err != nil {
+		return nil, err
 	}
 	for _, s := range list {
 		for _, i := range s.Answer.held() {

@@ -156,9 +156,16 @@ func TestSavedDamaged(t *testing.T) {
 
 // FuzzDecode tests that no file results in an incomplete instance.
 func FuzzDecode(f *testing.F) {
-	f.Add([]byte{0x80})
-	f.Fuzz(func(t *testing.T, raw []byte) {
-		list, err := decode(append(binary.LittleEndian.AppendUint32([]byte(fileMagic), checksum(raw)), raw...))
+	first := savedResult{Name: "q", Answer: resultOn("a")}
+	change, _ := newPatch(first, savedResult{Name: "q", Answer: resultOn("b")})
+	list, _ := cbor.Marshal([]savedResult{first})
+	patched, _ := cbor.Marshal(change)
+	f.Add([]byte{0x80}, []byte{})
+	f.Add(list, patched)
+	f.Fuzz(func(t *testing.T, raw, change []byte) {
+		data := append(binary.LittleEndian.AppendUint32([]byte(fileMagic), checksum(raw)), raw...)
+		data = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(data, uint32(len(change))), checksum(change))
+		list, err := decode(append(data, change...))
 		if err != nil {
 			return
 		}

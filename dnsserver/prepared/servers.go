@@ -28,14 +28,18 @@ type Servers struct {
 	Mirror           *view.Mirror   // the local datacenter's names on a client agent; nil on a server
 	Clock            boottime.Clock // nil means the system clock
 	AsksPrimary      func() bool    // reports whether resolving a token may need a call to the primary datacenter
+	Bytes            int            // memory for the results; 0 keeps the default
 
 	cache *Cache
 }
 
-// NewCache returns a Cache with the default limits that gets its results from q.
+// NewCache returns a Cache that gets its results from q.
 func (q *Servers) NewCache() *Cache {
 	cfg := DefaultConfig()
 	cfg.Source, cfg.Clock = q.source, q.Clock
+	if q.Bytes > 0 {
+		cfg.Instances = min(cfg.Instances, q.Bytes>>10)
+	}
 	if q.Mirror != nil {
 		cfg.AwaitsRestore = q.Mirror.AwaitsRestore
 	}
