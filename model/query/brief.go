@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -18,7 +19,8 @@ func Brief(instances []*catalog.Instance) []*catalog.Instance {
 	checks := map[catalog.Status][]*catalog.Check{catalog.Passing: nil}
 	var text textBudget
 	out := make([]*catalog.Instance, len(instances))
-	for i, inst := range instances {
+	for _, i := range inFixedOrder(instances) { // each execution shuffles them, but must keep the same metadata
+		inst := instances[i]
 		status, s := inst.Status(), *inst.Service
 		if _, known := checks[status]; !known {
 			checks[status] = []*catalog.Check{{Status: status}}
@@ -28,6 +30,19 @@ func Brief(instances []*catalog.Instance) []*catalog.Instance {
 		out[i] = &catalog.Instance{Node: inst.Node, Service: &s, Checks: checks[status], HealthySince: inst.HealthySince}
 	}
 	return out
+}
+
+// inFixedOrder returns the indexes of instances, sorted by node and service ID.
+func inFixedOrder(instances []*catalog.Instance) []int {
+	order := make([]int, len(instances))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(i, j int) int {
+		a, b := instances[i], instances[j]
+		return cmp.Or(cmp.Compare(a.Node.Name, b.Node.Name), cmp.Compare(a.Service.ID, b.Service.ID))
+	})
+	return order
 }
 
 // textBudget counts the metadata that Brief has kept.
