@@ -126,6 +126,8 @@ type NodeRequest struct {
 	Node string
 	// Central merges config entries into registered proxies and gateways.
 	Central bool
+	// Entries makes CatalogNode and HealthNode return a part of the node's services or checks.
+	Entries Page `cbor:",omitzero"`
 	// Page makes CatalogInventory return a part of the nodes or services. Release 0.8.0 always returns all nodes.
 	Page *InventoryPage `cbor:",omitempty"`
 }
@@ -141,6 +143,7 @@ type NodeReply struct {
 	ReadMeta
 	Node     *catalog.Node
 	Services []*catalog.Service
+	Next     string `cbor:",omitempty"` // Page.From of the next page, if there is one
 }
 
 // InventoryReply lists all nodes, or only the requested node, with their services and checks.

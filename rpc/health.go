@@ -26,4 +26,5 @@ type StateRequest struct {
 type ChecksReply struct {
 	ReadMeta
 	Checks []*catalog.Check
+	Next   string `cbor:",omitempty"` // Page.From of the next page, if there is one
 }

@@ -271,5 +271,6 @@ func (s *Server) catalogNode(ctx context.Context, in *rpc.NodeRequest) (*rpc.Nod
 		out.Services, err = filter.Slice(v.Turn, f, services)
 		return index, err
 	})
+	out.Services, out.Next = rpc.Paged(in.Entries, out.Services, func(s *catalog.Service) string { return s.ID }, (*catalog.Service).WireSize)
 	return out, err
 }

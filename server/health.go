@@ -64,9 +64,13 @@ func (s *Server) healthNode(ctx context.Context, in *rpc.NodeRequest) (*rpc.Chec
 		return nil, backend.Required("node")
 	}
 	rows := func(r state.Rows) int { return r.Node(in.Node) }
-	return s.listChecks(ctx, &in.ReadOptions, rows, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+	out, err := s.listChecks(ctx, &in.ReadOptions, rows, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
 		return s.CatalogState().NodeChecks(ws, in.Node)
 	})
+	if err == nil {
+		out.Checks, out.Next = rpc.Paged(in.Entries, out.Checks, func(c *catalog.Check) string { return c.CheckID }, (*catalog.Check).WireSize)
+	}
+	return out, err
 }
 
 func (s *Server) healthChecks(ctx context.Context, in *rpc.ChecksRequest) (*rpc.ChecksReply, error) {

@@ -84,3 +84,21 @@ func TestRenameBesideOldServer(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeIsReadInPages(t *testing.T) {
+	s, _ := servertest.Open(t, true, 20*time.Second)
+	for _, id := range []string{"b", "a"} {
+		servertest.Do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: catalog.Registration{
+			Node: n1(), Service: &catalog.Service{Name: id}, Checks: []*catalog.Check{{CheckID: id, Name: id}},
+		}})
+	}
+	for from, want := range map[string]struct{ id, next string }{"": {"a", "b"}, "b": {"b", ""}} {
+		in := &rpc.NodeRequest{Node: "n1", Entries: rpc.Page{From: from, Bytes: 1}}
+		if out := servertest.Do(t, s, rpc.CatalogNode, in); len(out.Services) != 1 || out.Services[0].ID != want.id || out.Next != want.next {
+			t.Errorf("the services from %q: got %+v, want %+v", from, out, want)
+		}
+		if out := servertest.Do(t, s, rpc.HealthNode, in); len(out.Checks) != 1 || out.Checks[0].CheckID != want.id || out.Next != want.next {
+			t.Errorf("the checks from %q: got %+v, want %+v", from, out, want)
+		}
+	}
+}
