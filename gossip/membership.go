@@ -183,13 +183,24 @@ func (p *Pool) Leave(ctx context.Context) error {
 		p.mu.Unlock()
 		return errClosed
 	}
-	done := make(chan error, 1)
-	p.leaving.Add(1)
+	done, announced := make(chan error, 2), make(chan struct{})
+	p.leaving.Add(2)
 	p.left.Store(true)
 	p.tasks.Go(func() {
 		defer p.leaving.Done()
+		defer close(announced)
 		p.filter.pace.messagePending()
-		done <- p.announceLeave()
+		done <- p.announceLeave(p.serf.Leave)
+	})
+	p.tasks.Go(func() {
+		defer p.leaving.Done()
+		select {
+		case <-announced:
+		case <-time.After(snapshotWait):
+			if p.serf.State() == serf.SerfLeaving && p.Local().Status == StatusAlive {
+				done <- p.announceLeave(p.leaveWithoutSnapshot)
+			}
+		}
 	})
 	p.mu.Unlock()
 	select {
@@ -200,10 +211,20 @@ func (p *Pool) Leave(ctx context.Context) error {
 	}
 }
 
+// snapshotWait is how long a leave waits for serf's snapshot file. Serf sends nothing while an earlier write to that file hangs.
+const snapshotWait = time.Second
+
+// leaveWithoutSnapshot sends the two messages of serf's Leave, which has begun and waits for the disk.
+func (p *Pool) leaveWithoutSnapshot() error {
+	_ = p.serf.RemoveFailedNode(p.cfg.Name) // like serf, go on after a timeout
+	_ = p.serf.Memberlist().Leave(p.cfg.Timers.BroadcastTimeout)
+	return nil
+}
+
 // announceLeave leaves the pool and then broadcasts a second leave message. A push/pull can give a peer the first message's Lamport
 // time before the message itself arrives. That peer ignores the first message, and would list this member as failed.
-func (p *Pool) announceLeave() error {
-	if err := p.serf.Leave(); err != nil {
+func (p *Pool) announceLeave(leave func() error) error {
+	if err := leave(); err != nil {
 		return err
 	}
 	spread := time.After(p.cfg.Timers.LeavePropagateDelay)

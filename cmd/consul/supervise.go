@@ -6,6 +6,7 @@ import (
 	"os"
 	"sync"
 	"syscall"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -40,6 +41,11 @@ const restartSignal = syscall.SIGUSR2
 // errForced is returned when a second signal interrupts the shutdown.
 var errForced = errors.New("the agent was ended by a second signal before it had shut down")
 
+// closeLimit is how long an agent that has left may take to close its files.
+const closeLimit = 30 * time.Second
+
+var errStuck = errors.New("the agent has left the cluster, but could not close its files; check the disk of data_dir")
+
 // supervise starts the agent, handles signals until it stops, and returns the exit code. The error is non-nil if the agent failed
 // to start or a second signal forced it to exit. A *daemon.Move error tells the caller to rebuild the agent at a new address.
 func (p *process) supervise(signals <-chan os.Signal) (int, error) {
@@ -47,7 +53,7 @@ func (p *process) supervise(signals <-chan os.Signal) (int, error) {
 	defer cancel()
 	var wg sync.WaitGroup
 	code, err := p.handleEvents(ctx, cancel, &wg, signals)
-	if !errors.Is(err, errForced) { // a forced exit does not wait for goroutines
+	if !errors.Is(err, errForced) && !errors.Is(err, errStuck) { // a forced exit does not wait for goroutines
 		cancel()
 		wg.Wait()
 	}
@@ -86,7 +92,7 @@ func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, w
 			startReload(result)
 		case err := <-opened:
 			if err != nil {
-				return 1, errors.Join(err, p.shut(signals))
+				return 1, errors.Join(err, p.shut(signals, nil))
 			}
 			opened, done = nil, p.done
 			p.notify(stateReady)
@@ -102,7 +108,15 @@ func (p *process) handleEvents(ctx context.Context, cancel context.CancelFunc, w
 				return 0, move
 			}
 			p.notify(stateStopping)
-			return exitCode(errors.Join(p.err(), p.shut(signals)), p.log), nil
+			var limit <-chan time.Time
+			if p.err() == nil { // the leave has ended all drains
+				limit = time.After(closeLimit)
+			}
+			err := errors.Join(p.err(), p.shut(signals, limit))
+			if errors.Is(err, errStuck) {
+				return 1, err
+			}
+			return exitCode(err, p.log), nil
 		case err := <-reloaded:
 			reloaded = nil
 			p.reloadEnded(err)
@@ -185,8 +199,8 @@ func (p *process) end(ctx context.Context, cancel context.CancelFunc, sig os.Sig
 }
 
 // shut closes an agent that is stopping for a reason other than a signal. If a signal other than
-// SIGHUP arrives meanwhile, it returns errForced immediately.
-func (p *process) shut(signals <-chan os.Signal) error {
+// SIGHUP arrives meanwhile, it returns errForced immediately. limit may be nil.
+func (p *process) shut(signals <-chan os.Signal, limit <-chan time.Time) error {
 	closed := make(chan error, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() { closed <- p.close() })
@@ -195,6 +209,8 @@ func (p *process) shut(signals <-chan os.Signal) error {
 		case err := <-closed:
 			wg.Wait()
 			return err
+		case <-limit:
+			return errStuck
 		case sig := <-signals:
 			if sig == syscall.SIGHUP {
 				continue

@@ -58,6 +58,19 @@ func (f *fakeAgent) process() *process {
 	}
 }
 
+func TestLeaveEndsOnDiskThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var agent fakeAgent
+		p, disk := agent.process(), make(chan struct{})
+		defer close(disk)
+		p.close = func() error { <-disk; return nil }
+		close(agent.done)
+		if code, err := p.supervise(nil); code != 1 || !errors.Is(err, errStuck) {
+			t.Errorf("supervise = %d, %v; want 1, %v", code, err, errStuck)
+		}
+	})
+}
+
 func TestSupervise(t *testing.T) {
 	type at struct {
 		after time.Duration
