@@ -11,13 +11,17 @@ import (
 const TagReconnect = "rc_tm"
 
 // reconnectTimeouts tells serf when to forget each member.
-type reconnectTimeouts struct{}
+type reconnectTimeouts struct{ evicted *evictions }
 
 var _ serf.ReconnectTimeoutOverrider = reconnectTimeouts{}
 
 // ReconnectTimeout returns how long serf remembers m. A failed member can override the pool's timeout with a valid TagReconnect. A
 // member that left always gets the pool's timeout, so that delayed messages do not bring the member back.
-func (reconnectTimeouts) ReconnectTimeout(m *serf.Member, otherwise time.Duration) time.Duration {
+// An evicted member is forgotten at once.
+func (r reconnectTimeouts) ReconnectTimeout(m *serf.Member, otherwise time.Duration) time.Duration {
+	if r.evicted.has(m.Name) {
+		return 0
+	}
 	if m.Status != serf.StatusFailed {
 		return otherwise
 	}
