@@ -24,9 +24,11 @@ const (
 	questionMark = 0xfd
 	// maxQuestions limits the questions on which an agent works at once. It ignores further ones.
 	maxQuestions = 16
-	// questionWindow limits the agents whose answers to one question are outstanding. Thousands of answers at once would delay
-	// the heartbeats, and the agents would mark their names stale.
+	// questionWindow limits the agents that have got one question within windowTime and have not answered. Thousands of answers at
+	// once would delay the heartbeats, and the agents would mark their names stale.
 	questionWindow = 256
+	// windowTime is how long a silent agent keeps its place in that window. Thus 5,000 silent agents leave the others their turn.
+	windowTime = 50 * time.Millisecond
 	// maxAnswer has room for all lookups of an agent.
 	maxAnswer = 2 << 20
 )
@@ -46,6 +48,12 @@ type question struct {
 type reply struct {
 	from   *conn
 	answer rpc.Answer
+}
+
+// turn is an agent's place in the window of a question.
+type turn struct {
+	of   *conn
+	ends time.Time
 }
 
 // questions is the state of the questions on one connection.
@@ -68,27 +76,34 @@ func (s *Server) Ask(ctx context.Context, q rpc.Question, to rpc.Audience, got f
 		return err
 	}
 	all, waiting := s.answerers(to), map[*conn]string{}
-	asked.replies = make(chan reply, questionWindow)
-	awaitFewerThan := func(n int) {
-		for len(waiting) >= n && ctx.Err() == nil {
-			select {
-			case r := <-asked.replies:
-				got(waiting[r.from], r.answer)
-				delete(waiting, r.from)
-			case <-ctx.Done():
-			}
+	asked.replies = make(chan reply, len(all))
+	var window []turn // oldest first
+	receive := func(limit <-chan time.Time) {
+		select {
+		case r := <-asked.replies:
+			got(waiting[r.from], r.answer)
+			delete(waiting, r.from)
+			window = slices.DeleteFunc(window, func(t turn) bool { return t.of == r.from })
+		case <-limit:
+			window = window[1:]
+		case <-ctx.Done():
 		}
 	}
 	lastStart := time.Now().Add(rpc.ServerAnswerTime - rpc.AgentAnswerTime)
 	for c, node := range all {
-		if awaitFewerThan(questionWindow); ctx.Err() != nil || time.Now().After(lastStart) {
+		for len(window) >= questionWindow && ctx.Err() == nil {
+			receive(time.After(time.Until(window[0].ends)))
+		}
+		if ctx.Err() != nil || time.Now().After(lastStart) {
 			got(node, rpc.Answer{Cause: inquiry.Late})
 			continue
 		}
-		waiting[c] = node
+		waiting[c], window = node, append(window, turn{c, time.Now().Add(windowTime)})
 		c.ask(asked)
 	}
-	awaitFewerThan(1)
+	for len(waiting) > 0 && ctx.Err() == nil {
+		receive(nil)
+	}
 	for c, node := range waiting {
 		c.questions.remove(asked.number)
 		got(node, rpc.Answer{Cause: c.questions.silence()})
