@@ -92,8 +92,8 @@ func (p *AgentPool) Members() []AgentMember {
 	return out
 }
 
-// Servers returns all server members regardless of status, sorted by name. Because it is called
-// after every event, it avoids copying the tags of client agents.
+// Servers returns all server members regardless of status, sorted by name. It scans all members, but
+// avoids copying the tags of client agents.
 func (p *AgentPool) Servers() []ServerMember {
 	var out []ServerMember
 	for _, m := range p.serfMembers() {

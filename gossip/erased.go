@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"consul.internal/internal/sleep"
@@ -26,6 +27,7 @@ const (
 // liveNodes wraps serf's event delegate, and keeps a copy of each node that memberlist has not declared dead.
 type liveNodes struct {
 	serf memberlist.EventDelegate
+	size *atomic.Int64 // Pool.alive
 
 	mu     sync.Mutex // also held during calls to serf, so that rejoin cannot race with NotifyLeave
 	byName map[string]memberlist.Node
@@ -34,6 +36,7 @@ type liveNodes struct {
 func (l *liveNodes) NotifyJoin(n *memberlist.Node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.size.Add(1)
 	l.byName[n.Name] = *n
 	l.serf.NotifyJoin(n)
 }
@@ -52,6 +55,7 @@ func (l *liveNodes) NotifyUpdate(n *memberlist.Node) {
 func (l *liveNodes) NotifyLeave(n *memberlist.Node) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.size.Add(-1)
 	delete(l.byName, n.Name)
 	l.serf.NotifyLeave(n)
 }

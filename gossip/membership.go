@@ -267,8 +267,8 @@ func (p *Pool) serfMembers() []serf.Member {
 }
 
 // alone reports whether no other member is alive. Because it is called after every event, it
-// avoids copying the member list.
-func (p *Pool) alone() bool { return p.serf == nil || p.serf.Memberlist().NumMembers() <= 1 }
+// avoids a scan of the members.
+func (p *Pool) alone() bool { return p.alive.Load() <= 1 }
 
 // IsAlone reports whether no other member is alive.
 func (p *Pool) IsAlone() bool { return p.alone() }

@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/federation/setupcheck"
 	"consul.internal/gossip"
+	"consul.internal/lan"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/condition"
 	"consul.internal/rpc/keyed"
@@ -21,10 +22,11 @@ import (
 type portKeys struct {
 	mu      sync.Mutex
 	started bool
+	servers map[keyed.Place]keyed.Stance
 	open    setupcheck.OpenPort
 }
 
-// updateKeys is called whenever the members may have changed.
+// updateKeys is called whenever the servers may have changed. It scans all members.
 func (p *Pools) updateKeys() {
 	guard, k := p.deps.Keys, &p.keys
 	if guard == nil {
@@ -32,11 +34,40 @@ func (p *Pools) updateKeys() {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	servers := p.lan.Load().Servers()
 	var old setupcheck.OpenPort
 	if p.self.Server {
-		old = p.withoutKeyProof()
+		old = p.withoutKeyProof(servers)
 	}
-	guard.SetPeers(keyed.Peers{Servers: p.stances(), OldServers: len(old.Servers) > 0, OldMembers: old.IsOpen()})
+	k.servers = p.stances(servers)
+	p.setOpenPort(old)
+}
+
+// updateClientKey is updateKeys for an event of one client agent.
+func (p *Pools) updateClientKey(e lan.Event) {
+	k, m := &p.keys, e.Member
+	if p.deps.Keys == nil || !p.self.Server {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	old := k.open
+	lacks := e.Kind != gossip.Reaped && gossip.LacksKeyProof(gossip.KeyRole(m.Tags[gossip.TagKey]), m.Tags["build"], m.Status)
+	switch at, listed := slices.BinarySearch(old.Clients, m.Name); {
+	case lacks == listed:
+		return
+	case lacks:
+		old.Clients = slices.Insert(old.Clients, at, m.Name)
+	default:
+		old.Clients = slices.Delete(old.Clients, at, at+1)
+	}
+	p.setOpenPort(old)
+}
+
+// setOpenPort tells the guard about the servers and about the members that cannot prove a key. The caller holds p.keys.mu.
+func (p *Pools) setOpenPort(old setupcheck.OpenPort) {
+	guard, k := p.deps.Keys, &p.keys
+	guard.SetPeers(keyed.Peers{Servers: k.servers, OldServers: len(old.Servers) > 0, OldMembers: old.IsOpen()})
 	old.DemandsProof = p.self.Server && guard.DemandsProof()
 	switch {
 	case !old.DemandsProof:
@@ -54,13 +85,15 @@ func (p *Pools) updateKeys() {
 func (p *Pools) OpenPort() setupcheck.OpenPort {
 	p.keys.mu.Lock()
 	defer p.keys.mu.Unlock()
-	return p.keys.open
+	open := p.keys.open
+	open.Clients = slices.Clone(open.Clients) // updateClientKey edits the list
+	return open
 }
 
 // withoutKeyProof returns the members that cannot prove a key. A server that answers only at its server port does not count,
 // because that shows no key.
-func (p *Pools) withoutKeyProof() (old setupcheck.OpenPort) {
-	for _, sv := range p.lan.Load().Servers() {
+func (p *Pools) withoutKeyProof(local []gossip.ServerMember) (old setupcheck.OpenPort) {
+	for _, sv := range local {
 		if gossip.LacksKeyProof(sv.Key, sv.Build, sv.Status) {
 			old.Servers = append(old.Servers, sv.Name)
 		}
@@ -79,9 +112,8 @@ func (p *Pools) withoutKeyProof() (old setupcheck.OpenPort) {
 }
 
 // stances returns what is known about every server that this agent may dial. At a reused address, a live server counts.
-func (p *Pools) stances() map[keyed.Place]keyed.Stance {
-	pool := p.lan.Load()
-	servers := slices.Concat(p.list.Load().Unreached(), pool.Servers(), pool.RefusedServers())
+func (p *Pools) stances(local []gossip.ServerMember) map[keyed.Place]keyed.Stance {
+	servers := slices.Concat(p.list.Load().Unreached(), local, p.lan.Load().RefusedServers())
 	if wan := p.wan.Load(); wan != nil {
 		for _, m := range wan.Members() {
 			if m.Server != nil {
