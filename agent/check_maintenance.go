@@ -39,7 +39,7 @@ func maintenancePlan(serviceID, reason, token string) *checkPlan {
 // reason. Like the other maintenance methods, it waits for the servers as RegisterService does, and
 // uses the caller's token if they deny the usual one.
 func (l *Local) EnableServiceMaintenance(ctx context.Context, id, reason, token string) error {
-	err := l.change(ctx, "", []string{catalog.ServiceMaintenancePrefix + id}, func() error {
+	err := l.maintain(ctx, catalog.ServiceMaintenancePrefix+id, true, func() error {
 		e, ok := l.state.service(id)
 		if !ok {
 			return errUnknownService(id)
@@ -56,7 +56,7 @@ func (l *Local) EnableServiceMaintenance(ctx context.Context, id, reason, token 
 // DisableServiceMaintenance turns off maintenance mode for a service. It is idempotent.
 func (l *Local) DisableServiceMaintenance(ctx context.Context, id, token string) error {
 	check := catalog.ServiceMaintenancePrefix + id
-	return l.change(ctx, "", []string{check}, func() error {
+	return l.maintain(ctx, check, false, func() error {
 		if _, ok := l.state.service(id); !ok {
 			return errUnknownService(id)
 		}
@@ -66,22 +66,39 @@ func (l *Local) DisableServiceMaintenance(ctx context.Context, id, token string)
 
 // EnableNodeMaintenance puts the whole node into maintenance.
 func (l *Local) EnableNodeMaintenance(ctx context.Context, reason, token string) error {
-	return l.change(ctx, "", []string{catalog.NodeMaintenance}, func() error { return l.reg.enable(maintenancePlan("", reason, ""), token) })
+	return l.maintain(ctx, catalog.NodeMaintenance, true, func() error { return l.reg.enable(maintenancePlan("", reason, ""), token) })
 }
 
 // DisableNodeMaintenance turns off maintenance mode for the node. It is idempotent.
 func (l *Local) DisableNodeMaintenance(ctx context.Context, token string) error {
-	return l.change(ctx, "", []string{catalog.NodeMaintenance}, func() error { return l.reg.disable(catalog.NodeMaintenance, token) })
+	return l.maintain(ctx, catalog.NodeMaintenance, false, func() error { return l.reg.disable(catalog.NodeMaintenance, token) })
+}
+
+// maintain begins or ends a maintenance by calling do. Unlike a registration, it fails while the synchronisation fails, because the
+// operator goes on to stop the service.
+func (l *Local) maintain(ctx context.Context, checkID string, enable bool, do func() error) error {
+	change := l.change
+	if enable {
+		change = l.withdraw
+	}
+	expected := l.deps.HasLeader() && l.syncer.passes.first() != nil
+	err := change(ctx, "", []string{checkID}, do)
+	if err != nil && !errors.Is(err, errUnsaved) {
+		return err
+	}
+	return cmp.Or(l.syncer.requireSent(ctx, checkID, expected), err)
 }
 
 // enable registers a maintenance check for a caller with the given token. mu must be held.
 func (r *registrar) enable(p *checkPlan, token string) error {
 	if _, on := r.state.check(p.id); on {
+		r.files.queue.putAgain(r.files.checkPath(p.id))
 		return nil
 	}
 	if err := r.files.saveCheck(p); err != nil {
 		return err
 	}
+	r.files.queue.insist()
 	p.callerToken = cmp.Or(token, acl.AnonymousSecret)
 	r.state.apply(change{from: fromAPI, checks: []*checkPlan{p}, requested: true})
 	return nil

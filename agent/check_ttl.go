@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -34,15 +35,21 @@ func (l *Local) UpdateTTL(ctx context.Context, id string, status catalog.Status,
 	if err != nil {
 		return err
 	}
-	if before.check.Status != status {
-		if err := l.ttl.save(map[string]time.Time{id: deadline}); err != nil {
-			return err
-		}
-		version, _ := l.state.watch()
-		return l.syncer.waitSynced(ctx, first, version, checkKey(id))
+	if before.check.Status == status {
+		l.ttl.schedule(id, deadline)
+		return nil
 	}
-	l.ttl.schedule(id, deadline)
-	return nil
+	saved, err := l.ttl.put(id, deadline)
+	if err != nil {
+		return err
+	}
+	if saved == nil { // the file has this status already
+		l.ttl.schedule(id, deadline)
+	}
+	saved.start()
+	version, _ := l.state.watch()
+	err = l.syncer.waitSynced(ctx, first, version, checkKey(id))
+	return cmp.Or(err, saved.waitInEffect())
 }
 
 // ttlStates persists the state of TTL checks, so that they keep their status and deadline across
@@ -170,6 +177,7 @@ func (t *ttlStates) put(id string, deadline time.Time) (*fileGroup, error) {
 	if err := t.write(&e, deadline); err != nil {
 		return nil, err
 	}
+	t.reg.files.queue.insist()
 	return t.reg.files.queue.group(), nil
 }
 

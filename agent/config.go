@@ -41,6 +41,8 @@ const (
 	leaderPoll = 100 * time.Millisecond
 	// maxSyncBytes limits the size of a batch of changes. It is well below the message size limit.
 	maxSyncBytes = 2 << 20
+	// maxJobBytes limits the checks of one change, which is one entry of the raft log.
+	maxJobBytes = 512 << 10
 	// retryMin and retryMax bound the pause after a failed synchronisation. The first
 	// retry is quick, because elections take a second.
 	retryMin = 250 * time.Millisecond

@@ -80,11 +80,10 @@ func (t Containers) Apply(ctx context.Context, changes []reconcile.Change[string
 	version, _ := r.state.watch()
 	saved := r.files.queue.group()
 	r.mu.Unlock()
-	diskErr := saved.wait()
+	diskErr := saved.waitBriefly()
 	outcome := t.l.syncer.waitOutcome(ctx, first, version, keys...)
 
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	for _, c := range changes {
 		if err := outcome[serviceKey(c.Key)]; err != nil {
 			if errors.Is(err, fault.Denied) {
@@ -93,7 +92,9 @@ func (t Containers) Apply(ctx context.Context, changes []reconcile.Change[string
 			errs[c.Key] = errors.Join(fmt.Errorf("the servers refused the service %q: %w", c.Value.Service.Name, err), t.remove(c.Key))
 		}
 	}
-	if err := errors.Join(diskErr, r.files.queue.flush()); err != nil {
+	saved = r.files.queue.group()
+	r.mu.Unlock()
+	if err := errors.Join(diskErr, saved.waitBriefly()); err != nil {
 		r.logUnsavedContainers(err)
 	}
 	return errs

@@ -19,7 +19,8 @@
 //
 //  1. Some passes begin with a comparison (anti-entropy). It reads the node from the leader, clears synced wherever the catalog
 //     differs, and marks the entries that only the catalog has for removal. A comparison happens at the start, about once a minute,
-//     and on request, as after a leader change.
+//     and on request, as after a leader change. It reads in pages. If it fails, the pass still sends the changes; see
+//     comparisons.allowWrites.
 //  2. state.jobs turns the pending work into jobs, in this order: service removals, the node, services with their checks, other
 //     checks, and check removals.
 //  3. Syncer.write sends the jobs in batches, and records the result of each.

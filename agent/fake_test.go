@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fxamacker/cbor/v2"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -39,6 +41,7 @@ type servers struct {
 	emptied  bool                      // "other" has no service any more
 	// Indexes of the checks and services of "other".
 	checksAt, servicesAt mark
+	replyLimit           int   // if set, the servers ignore pages as release 0.8.0 does, and fail on a reply with more checks
 	refuseNode           error // returned for a write of the node itself
 	hidden               bool  // reads omit the node, as they do for a token without rights
 	calls                []string
@@ -135,6 +138,9 @@ func (s *servers) Call(ctx context.Context, method string, in, out any) error {
 	}
 	switch in := in.(type) {
 	case *rpc.SyncRequest:
+		if data, _ := cbor.Marshal(in); len(data) > 4<<20 {
+			return fault.Newf(fault.Invalid, "the request has %d bytes", len(data))
+		}
 		reply := out.(*rpc.SyncReply)
 		reply.Results = make([]rpc.SyncResult, len(in.Changes))
 		for _, registers := range []bool{false, true} { // the servers commit the deregistrations of a call first
@@ -271,6 +277,7 @@ func (s *servers) read(ctx context.Context, method string, in *rpc.NodeRequest, 
 		for _, id := range slices.Sorted(maps.Keys(s.services)) {
 			out.Services = append(out.Services, s.services[id])
 		}
+		out.Services, out.Next = rpc.Paged(in.Entries, out.Services, func(s *catalog.Service) string { return s.ID }, (*catalog.Service).WireSize)
 	case *rpc.ChecksReply:
 		from := s.checks
 		if in.Node == "other" {
@@ -278,6 +285,12 @@ func (s *servers) read(ctx context.Context, method string, in *rpc.NodeRequest, 
 		}
 		for _, id := range slices.Sorted(maps.Keys(from)) {
 			out.Checks = append(out.Checks, from[id])
+		}
+		if s.replyLimit == 0 {
+			out.Checks, out.Next = rpc.Paged(in.Entries, out.Checks, func(c *catalog.Check) string { return c.CheckID }, (*catalog.Check).WireSize)
+		}
+		if len(out.Checks) > cmp.Or(s.replyLimit, 2000) {
+			return fault.Newf(fault.Invalid, "the reply is too large")
 		}
 	default:
 		return fmt.Errorf("%s into %T", method, out)

@@ -80,7 +80,7 @@ func FuzzPersistedFiles(f *testing.F) {
 	f.Fuzz(func(t *testing.T, service, check, state []byte) {
 		cfg := cfg
 		cfg.DataDir = t.TempDir()
-		files := &files{dir: cfg.DataDir}
+		files := &files{dir: cfg.DataDir, queue: newFileQueue()}
 		if err := files.open(); err != nil {
 			t.Fatal(err)
 		}

@@ -37,7 +37,8 @@ func New(cfg Config, deps Deps) (*Local, error) {
 	l := &Local{cfg: cfg, deps: deps, syncer: newSyncer(cfg, deps), cancel: func() {}}
 	l.state = l.syncer.state
 	l.state.own = cfg.Server
-	l.reg = &registrar{cfg: &l.cfg, log: deps.Logger, state: l.state, files: &files{dir: cfg.DataDir, log: deps.Logger}}
+	disk := &files{dir: cfg.DataDir, log: deps.Logger, queue: newFileQueue()}
+	l.reg = &registrar{cfg: &l.cfg, log: deps.Logger, state: l.state, files: disk}
 	l.reg.ports = &ports{files: l.reg.files, state: l.state}
 	l.ttl = newTTLStates(l.reg)
 	aliases := &aliasReader{node: cfg.NodeName, state: l.state, caller: deps.Caller, target: l.syncer.target}
@@ -90,6 +91,7 @@ func (l *Local) Open(ctx context.Context) error {
 	l.wg.Go(func() { l.syncer.repair(syncing) })
 	l.wg.Go(func() { l.reap(ctx) })
 	l.wg.Go(func() { l.ttl.run(ctx) })
+	l.wg.Go(func() { l.reg.keepRetrying(ctx) })
 	return nil
 }
 
@@ -154,16 +156,21 @@ func (l *Local) reap(ctx context.Context) {
 
 // reapService deregisters a service and its sidecar, unless the overdue check has been registered again in the meantime.
 func (l *Local) reapService(id, check string) {
-	l.reg.mu.Lock()
-	defer l.reg.mu.Unlock()
-	if e, _ := l.state.check(check); !e.overdue(time.Now()) {
+	var overdue bool
+	saved, err := l.reg.locked(func() (err error) {
+		e, _ := l.state.check(check)
+		if overdue = e.overdue(time.Now()); !overdue {
+			return nil
+		}
+		if car, ok := l.sidecarOf(id); ok {
+			err = l.deregisterService(car)
+		}
+		return errors.Join(err, l.deregisterService(id))
+	})
+	if !overdue {
 		return
 	}
-	var err error
-	if car, ok := l.sidecarOf(id); ok {
-		err = l.deregisterService(car)
-	}
-	if err := errors.Join(err, l.deregisterService(id), l.reg.files.queue.flush()); err != nil {
+	if err := errors.Join(err, saved.waitInEffect()); err != nil {
 		l.deps.Logger.Warn("Could not deregister a service that has been critical for too long; retrying",
 			zap.String("service", id), zap.String("check", check), zap.Error(err))
 		return

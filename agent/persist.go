@@ -67,7 +67,7 @@ type savedState struct {
 type files struct {
 	dir   string
 	log   *zap.Logger
-	queue fileQueue
+	queue *fileQueue
 
 	unreadable map[string]fs.FileInfo // by path; guarded by registrar.mu
 }

@@ -6,38 +6,61 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"consul.internal/internal/durable"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/notify"
 )
 
 // fileQueue batches file updates, so that those of many requests are written to disk together.
-// If a file is updated several times, the last update wins.
+// If a file is updated several times, the last update wins. No lock is held while a group waits for the disk.
 type fileQueue struct {
-	mu   sync.Mutex // guards next
-	next *fileGroup // nil if nothing is queued
-	disk sync.Mutex // held while a group is written
-	// closed is guarded by disk. After a move, another Local in this process owns the files, while a late request may still arrive here.
+	write  func(files map[string][]byte) error // tests replace it to simulate a disk that hangs
+	failed chan struct{}                       // signals that unsaved has files; capacity 1
+	wg     sync.WaitGroup
+
+	mu      sync.Mutex        // guards the fields below, and those of the groups until they are done
+	next    *fileGroup        // nil if nothing is queued
+	writing *fileGroup        // nil if the disk is idle
+	began   time.Time         // when the write of that group began
+	unsaved map[string][]byte // files of failed groups that must be written again; see persist_unsaved.go
+	cause   error             // why the last of those groups has failed
+	// After a move, another Local in this process owns the files, while a late request may still arrive here.
 	closed bool
+}
+
+func newFileQueue() *fileQueue {
+	return &fileQueue{write: writeFiles, failed: make(chan struct{}, 1), unsaved: map[string][]byte{}}
 }
 
 var errClosed = fault.Newf(fault.Unavailable, "the agent is shutting down or restarting: repeat the request when it runs again")
 
 // fileGroup is a group of changes that are written together.
 type fileGroup struct {
-	queue *fileQueue
-	files map[string][]byte // by path; nil removes the file
-	done  bool
-	err   error
+	queue   *fileQueue
+	files   map[string][]byte // by path; nil removes the file
+	insists bool              // a failed write is repeated
+	started bool
+	done    chan struct{} // closed when err is set
+	err     error
 }
 
 // put queues data to be written to path. If data is nil, the file is removed instead.
 func (q *fileQueue) put(path string, data []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.putLocked(path, data)
+}
+
+func (q *fileQueue) putLocked(path string, data []byte) {
 	if q.next == nil {
-		q.next = &fileGroup{queue: q, files: make(map[string][]byte)}
+		q.next = &fileGroup{queue: q, files: make(map[string][]byte), done: make(chan struct{})}
 	}
+	if _, owed := q.owed(path); owed {
+		q.next.insists = true
+	}
+	delete(q.unsaved, path)
 	q.next.files[path] = data
 }
 
@@ -48,45 +71,84 @@ func (q *fileQueue) group() *fileGroup {
 	return q.next
 }
 
-// flush writes all queued changes. It has the same locking requirement as group.
+// flush writes all queued changes. It has the same locking requirement as group, so only the start and the end of the agent use it.
 func (q *fileQueue) flush() error { return q.group().wait() }
 
 // close writes the queued changes, and makes all later ones fail.
 func (q *fileQueue) close() {
-	_ = q.flush() // the requests that wait for these changes get the error
-	q.disk.Lock()
-	defer q.disk.Unlock()
+	_ = q.retry().wait() // the requests that wait for these changes get the error
+	q.mu.Lock()
 	q.closed = true
+	q.mu.Unlock()
+	q.wg.Wait()
 }
 
-// wait blocks until the group is on disk or the write has failed. The first caller performs the
-// write, and all callers share its result.
+// start has the group written as soon as the disk is idle. g may be nil.
+func (g *fileGroup) start() {
+	if g == nil {
+		return
+	}
+	q := g.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch {
+	case g.started:
+	case q.closed:
+		q.next, g.err = nil, errClosed
+		close(g.done)
+	case q.writing == nil:
+		q.writing, q.next, q.began = g, nil, time.Now()
+		q.wg.Go(func() { q.run(g) })
+	}
+	g.started = true
+}
+
+// wait blocks until the group is on disk or the write has failed. All callers share the result.
 func (g *fileGroup) wait() error {
 	if g == nil {
 		return nil
 	}
-	g.queue.disk.Lock()
-	defer g.queue.disk.Unlock()
-	if !g.done {
-		g.queue.mu.Lock()
-		g.queue.next = nil
-		g.queue.mu.Unlock()
-		g.done, g.err = true, errClosed
-		if !g.queue.closed {
-			g.err = g.write()
-		}
-		g.files = nil
-	}
+	g.start()
+	<-g.done
 	return g.err
 }
 
-// write applies the changes to disk. Checks are written before services and removed after them,
+// run writes g, and then each group that was started meanwhile.
+func (q *fileQueue) run(g *fileGroup) {
+	for g != nil {
+		g = q.finish(g, q.write(g.files))
+	}
+}
+
+// finish records the result of g, and returns the group to write next, or nil.
+func (q *fileQueue) finish(g *fileGroup, err error) *fileGroup {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err != nil && g.insists {
+		maps.Copy(q.unsaved, g.files)
+		if q.next != nil {
+			for path := range q.next.files {
+				delete(q.unsaved, path)
+			}
+		}
+		q.cause = err
+		notify.Signal(q.failed)
+	}
+	g.files, g.err, q.writing = nil, err, nil
+	close(g.done)
+	if q.next != nil && q.next.started {
+		q.writing, q.next, q.began = q.next, nil, time.Now()
+	}
+	return q.writing
+}
+
+// writeFiles applies changes to disk. Checks are written before services and removed after them,
 // so that a power failure never leaves a service without its checks.
-func (g *fileGroup) write() error {
+func writeFiles(files map[string][]byte) error {
 	checks, services := make(map[string][]byte), make(map[string][]byte)
 	var goneChecks, goneServices []string
-	for _, path := range slices.Sorted(maps.Keys(g.files)) {
-		data, service := g.files[path], filepath.Base(filepath.Dir(path)) == servicesDir
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		data, service := files[path], filepath.Base(filepath.Dir(path)) == servicesDir
 		switch {
 		case service && data == nil:
 			goneServices = append(goneServices, path)

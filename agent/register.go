@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -59,28 +60,59 @@ func (l *Local) register(ctx context.Context, p *servicePlan, opts RegisterOptio
 // change runs the function do under the registrar's lock. It then releases the lock and waits for
 // the change to reach the disk and the servers, rolling it back if either rejects it.
 func (l *Local) change(ctx context.Context, serviceID string, checkIDs []string, do func() error) error {
-	l.reg.mu.Lock()
-	if l.reg.closing {
-		l.reg.mu.Unlock()
-		return errClosed
-	}
-	before, first := l.reg.snapshot(serviceID, checkIDs...), l.syncer.passes.first()
-	err := do()
-	after := l.reg.snapshot(serviceID, checkIDs...)
-	version, _ := l.state.watch()
-	saved := l.reg.files.queue.group()
-	l.reg.mu.Unlock()
 	defer l.state.settle(checkIDs)
+	c, err := l.apply(serviceID, checkIDs, do)
 	if err != nil {
-		return errors.Join(err, saved.wait())
+		return err
 	}
-	if err = saved.wait(); err == nil {
-		err = l.syncer.waitSynced(ctx, first, version, keysOf(serviceID, checkIDs...)...)
+	if err = c.saved.wait(); err == nil {
+		err = l.syncer.waitSynced(ctx, c.first, c.version, keysOf(serviceID, checkIDs...)...)
 	}
 	if err != nil {
-		l.rollBack(before, after, err)
+		l.rollBack(c.before, c.after, err)
 	}
 	return err
+}
+
+// withdraw is like change for a change that takes instances out of DNS. Only the servers can reject it; see persist_unsaved.go.
+func (l *Local) withdraw(ctx context.Context, serviceID string, checkIDs []string, do func() error) error {
+	defer l.state.settle(checkIDs)
+	c, err := l.apply(serviceID, checkIDs, do)
+	if err != nil {
+		return err
+	}
+	c.saved.start()
+	if err := l.syncer.waitSynced(ctx, c.first, c.version, keysOf(serviceID, checkIDs...)...); err != nil {
+		l.rollBack(c.before, c.after, err)
+		return err
+	}
+	return c.saved.waitInEffect()
+}
+
+// applied is a change that the state has, and that is on its way to the disk and the servers.
+type applied struct {
+	before, after previous
+	first         *pass
+	version       uint64
+	saved         *fileGroup
+}
+
+// apply runs the function do under the registrar's lock.
+func (l *Local) apply(serviceID string, checkIDs []string, do func() error) (c applied, err error) {
+	c.saved, err = l.reg.locked(func() error {
+		if l.reg.closing {
+			return errClosed
+		}
+		c.before, c.first = l.reg.snapshot(serviceID, checkIDs...), l.syncer.passes.first()
+		err := do()
+		c.after = l.reg.snapshot(serviceID, checkIDs...)
+		c.version, _ = l.state.watch()
+		return err
+	})
+	if err != nil {
+		c.saved.start()
+	}
+	return c, err
 }
 
 // registerService persists and applies p. The registrar's lock must be held.
@@ -114,14 +146,15 @@ func (l *Local) registerService(p *servicePlan, opts RegisterOptions) error {
 // DeregisterService deregisters a service along with its checks and its sidecar. Like
 // RegisterService, it waits for the servers.
 func (l *Local) DeregisterService(ctx context.Context, id string) error {
+	var unsaved error
 	if _, exists := l.state.service(id); exists {
 		if car, ok := l.sidecarOf(id); ok {
-			if err := l.DeregisterService(ctx, car); err != nil {
-				return err
+			if unsaved = l.DeregisterService(ctx, car); unsaved != nil && !errors.Is(unsaved, errUnsaved) {
+				return unsaved
 			}
 		}
 	}
-	return l.change(ctx, id, nil, func() error { return l.deregisterService(id) })
+	return cmp.Or(l.withdraw(ctx, id, nil, func() error { return l.deregisterService(id) }), unsaved)
 }
 
 // deregisterService removes a service and its checks. The registrar's lock must be held.
@@ -144,6 +177,7 @@ func (l *Local) deregisterService(id string) error {
 			return err
 		}
 	}
+	l.reg.files.queue.insist()
 	l.reg.dropService(id, ids)
 	return nil
 }

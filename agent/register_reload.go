@@ -19,8 +19,12 @@ func (l *Local) Reload(set *Set) error {
 	if err != nil {
 		return err
 	}
-	l.reg.mu.Lock()
-	defer l.reg.mu.Unlock()
+	saved, err := l.reg.locked(func() error { return l.applyFiles(plan, set) })
+	return errors.Join(err, saved.waitBriefly())
+}
+
+// applyFiles replaces the services and checks of the configuration files. The registrar's mu must be held.
+func (l *Local) applyFiles(plan *setPlan, set *Set) error {
 	if err := l.reg.requireServices(plan); err != nil {
 		return err
 	}
@@ -38,7 +42,7 @@ func (l *Local) Reload(set *Set) error {
 	for _, id := range obsolete { // last, so that a failing instance is never without its renamed check
 		errs = append(errs, l.reg.dropCheck(id))
 	}
-	return errors.Join(append(errs, l.reg.files.queue.flush())...)
+	return errors.Join(errs...)
 }
 
 // requireServices returns an error if a check belongs to a service that will not exist.

@@ -50,8 +50,6 @@ func (f previous) same(o previous) bool {
 // rollBack undoes a failed change, given snapshots taken before and after it. It does nothing if
 // the registrations have changed again since. The caller must not hold any lock.
 func (l *Local) rollBack(before, after previous, cause error) {
-	l.reg.mu.Lock()
-	defer l.reg.mu.Unlock()
 	var ids []string
 	for _, f := range []previous{before, after} {
 		for id := range f.checks {
@@ -61,10 +59,13 @@ func (l *Local) rollBack(before, after previous, cause error) {
 			ids = append(ids, id)
 		}
 	}
-	if !after.same(l.reg.snapshot(after.serviceID, ids...)) {
-		return
-	}
-	if err := errors.Join(l.reg.restore(before, after), l.reg.files.queue.flush()); err != nil {
+	saved, err := l.reg.locked(func() error {
+		if !after.same(l.reg.snapshot(after.serviceID, ids...)) {
+			return nil
+		}
+		return l.reg.restore(before, after)
+	})
+	if err := errors.Join(err, saved.waitBriefly()); err != nil {
 		l.deps.Logger.Error("The servers refused a registration, and the previous one could not be restored; register it again",
 			zap.String("service", before.serviceID), zap.Strings("checks", ids), zap.NamedError("cause", cause), zap.Error(err))
 	}

@@ -35,6 +35,15 @@ type registrar struct {
 	closing bool // requests are refused, because their checks could not start
 }
 
+// locked calls do with mu held, and returns the files that do has queued. The caller waits for them without the lock, so that a disk that
+// hangs blocks no other change.
+func (r *registrar) locked(do func() error) (*fileGroup, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	err := do()
+	return r.files.queue.group(), err
+}
+
 func hasCheck(plans []*checkPlan, id string) bool {
 	return slices.ContainsFunc(plans, func(p *checkPlan) bool { return p.id == id })
 }

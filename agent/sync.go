@@ -39,6 +39,9 @@ type Syncer struct {
 	nameTaken  atomic.Bool
 	nameLogged time.Time
 	sight      nodeSight // only the run goroutine accesses it
+
+	comparisons comparisons
+	failure     atomic.Pointer[syncFailure] // nil unless the last pass has failed
 }
 
 func newSyncer(cfg Config, deps Deps) *Syncer {
@@ -86,8 +89,19 @@ func (s *Syncer) run(ctx context.Context) {
 			return
 		}
 		taken := s.noteName(err)
-		// If ACLs denied only the catalog read, the changes were still sent, so the pass has not failed.
-		s.passes.end(err != nil && !errors.Is(err, fault.Denied))
+		s.noteResult(err)
+		// If only the catalog read has failed or was denied, the changes were still sent, so the pass has not failed.
+		s.passes.end(err != nil && !errors.Is(err, fault.Denied) && !errors.Is(err, errUncompared))
+		if errors.Is(err, errUncompared) {
+			s.comparisons.failures++
+			wait := s.backoff(s.comparisons.failures)
+			s.warnRetry(wait, err)
+			full.Reset(wait)
+			if failures, compare = 0, s.awaitComparison(ctx, full.C); ctx.Err() != nil {
+				return
+			}
+			continue
+		}
 		if err != nil {
 			if progress {
 				failures = 0 // the servers are responding
@@ -97,9 +111,7 @@ func (s *Syncer) run(ctx context.Context) {
 			if taken {
 				compare, wait = true, min(wait, nameRetryMax)
 			} else if !errors.Is(err, fault.Denied) { // ACL denials are already logged
-				s.deps.Logger.Warn(
-					"Could not synchronise services and checks with the servers; retrying. If it persists, run \"consul doctor\"",
-					zap.Duration("retry_in", wait), zap.Error(err))
+				s.warnRetry(wait, err)
 			}
 			due, ok := s.recover(ctx, full.C, wait, failures)
 			if !ok {
@@ -138,6 +150,11 @@ func (s *Syncer) run(ctx context.Context) {
 			compare = false
 		}
 	}
+}
+
+func (s *Syncer) warnRetry(wait time.Duration, err error) {
+	s.deps.Logger.Warn("Could not synchronise services and checks with the servers; retrying. If it persists, run \"consul doctor\"",
+		zap.Duration("retry_in", wait), zap.Error(err))
 }
 
 // recover backs off after a failure, returning early if a request is waiting for its change or a
@@ -202,17 +219,21 @@ func (s *Syncer) longestAfterDenial(p *pass) time.Duration {
 // set. It reports whether the servers accepted any change, and records rejections in p.
 func (s *Syncer) sync(ctx context.Context, compare bool, p *pass) (progress bool, err error) {
 	unmerged := s.mergeDefaults(ctx) // a failure here must not delay check results
-	var denied error
+	var uncompared error
 	if compare {
 		err := s.compare(ctx)
 		s.logDenied(err, "Reading this node from the catalog", "node", s.cfg.NodeName)
 		switch {
 		case errors.Is(err, fault.Denied):
-			denied = err // continue: changes may have their own tokens
+			uncompared = err // continue: changes may have their own tokens
 		case errors.Is(err, errNameTaken):
 			return false, err
 		case err != nil:
-			return false, fmt.Errorf("could not read this node's services and checks from the catalog: %w", err)
+			err = fmt.Errorf("could not read this node's services and checks from the catalog: %w", err)
+			if !s.comparisons.allowWrites() {
+				return false, err
+			}
+			uncompared = fmt.Errorf("%w, but the agent %w", errUncompared, err)
 		}
 	}
 	var jobs []*job
@@ -224,36 +245,7 @@ func (s *Syncer) sync(ctx context.Context, compare bool, p *pass) (progress bool
 			return progress, err
 		}
 	}
-	return progress, cmp.Or(unmerged, denied)
-}
-
-func (s *Syncer) compare(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	// Read from the leader: older data would repeat or revert recent changes.
-	req := &rpc.NodeRequest{Node: s.cfg.NodeName, ReadOptions: rpc.ReadOptions{Target: s.target("")}}
-	node, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, req)
-	if err == nil && s.isOtherNode(node.Node) {
-		if err := s.claimName(ctx, node.Node); err != nil {
-			return err
-		}
-		node, err = rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, req) // read again, to find and remove the previous node's services
-	} else if err == nil && node.Node == nil {
-		node, err = s.takeOverFormerName(ctx, req)
-	}
-	if err != nil {
-		return err
-	}
-	checks, err := rpc.Call(ctx, s.deps.Caller, rpc.HealthNode, req)
-	if err != nil {
-		return err
-	}
-	if s.isOtherNode(node.Node) { // the other agent has taken the name back
-		return errNameTaken
-	}
-	s.sight.read(node.Node)
-	s.state.compare(node.Node, node.Services, checks.Checks)
-	return nil
+	return progress, cmp.Or(unmerged, uncompared)
 }
 
 func (s *Syncer) target(token string) rpc.Target {

@@ -64,6 +64,7 @@ func (s *Syncer) noteName(err error) bool {
 		}
 		return false
 	}
+	s.comparisons.ownsName = false
 	if !s.nameTaken.Swap(true) || time.Since(s.nameLogged) >= nameLogPause {
 		s.nameLogged = time.Now()
 		s.deps.Logger.Warn(nameTakenMessage, zap.String("node", s.cfg.NodeName), zap.Error(err))

@@ -14,7 +14,9 @@ import (
 // moves that node here with its services, which an ordinary registration would delete. It returns the reply to read, the request
 // for this agent's node. If the agent's token may not write both names, the leader moves the node instead.
 func (s *Syncer) takeOverFormerName(ctx context.Context, read *rpc.NodeRequest) (*rpc.NodeReply, error) {
-	former, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, &rpc.NodeRequest{Node: s.cfg.NodeID, ReadOptions: read.ReadOptions})
+	byID := *read
+	byID.Node = s.cfg.NodeID
+	former, err := rpc.Call(ctx, s.deps.Caller, rpc.CatalogNode, &byID)
 	if err != nil {
 		return nil, err
 	}

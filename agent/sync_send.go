@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -128,17 +127,42 @@ func (j *job) failsNode() bool {
 
 // weight estimates the size of a job in a message, in bytes.
 func (j *job) weight() int {
-	const fields = 1 << 10 // names, IDs and the node itself
+	const fields = 512 // the token, and the IDs of a deregistration
 	n := fields
-	for _, c := range j.checks {
-		n += fields + len(c.Output) + len(c.Notes)
+	if j.node != nil {
+		n += j.node.WireSize()
 	}
 	if j.service != nil {
-		if data, err := json.Marshal(j.service); err == nil {
-			n += len(data)
-		}
+		n += j.service.WireSize()
+	}
+	for _, c := range j.checks {
+		n += c.WireSize()
 	}
 	return n
+}
+
+// split divides a job whose checks exceed maxJobBytes. The service and the worst results come first, so that a failing instance
+// never appears healthy in between.
+func (j *job) split() []*job {
+	if j.weight() <= maxJobBytes {
+		return []*job{j}
+	}
+	part := *j
+	part.checks = nil
+	parts, bytes := []*job{&part}, 0
+	for _, status := range []catalog.Status{catalog.Critical, catalog.Warning, catalog.Passing} {
+		for _, c := range j.checks {
+			if catalog.Worst([]*catalog.Check{c}) != status {
+				continue
+			}
+			if bytes > 0 && bytes+c.WireSize() > maxJobBytes {
+				parts, bytes = append(parts, &job{node: j.node, token: j.token, skipNodeInfo: true, quiet: j.quiet}), 0
+			}
+			last := parts[len(parts)-1]
+			last.checks, bytes = append(last.checks, c), bytes+c.WireSize()
+		}
+	}
+	return parts
 }
 
 // sameButResult reports whether two versions of a check are equal apart from status and output.

@@ -81,10 +81,14 @@ func (s *state) jobs() ([]*job, uint64) {
 			out = append(out, j)
 		}
 	}
+	var parts []*job
 	for _, j := range out {
+		parts = append(parts, j.split()...)
+	}
+	for _, j := range parts {
 		j.grace = s.uncheckedOf(j.checks)
 	}
-	return append(out, s.checkRemovals()...), s.version
+	return append(parts, s.checkRemovals()...), s.version
 }
 
 // isMaintenanceOf reports whether c is a maintenance that covers one of some services. It is written again with them, because somebody

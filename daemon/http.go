@@ -28,7 +28,7 @@ func (d *Daemon) httpDeps() httpapi.Deps {
 		Metrics: d.opts.Metrics, Monitor: d.opts.Monitor, TLS: d.tls.HTTPS.Server("h2", "http/1.1"),
 		OwnDNS: records.Own{Token: d.tokens.DNS, WaitIndex: d.waitIndex}, FlushDNS: d.flushDNS, DNSState: d.dnsState,
 		Root: d.root, Configuration: d.opts.Configuration, Lookups: d.httpLookups(), CPU: d.opts.CPU, Setup: d.setup.Facts,
-		Exposure: d.exposure, Shortages: d.shortages, Memory: d.memory,
+		Exposure: d.exposure, Shortages: d.shortages, Memory: d.memory, Registrations: d.local.Conditions,
 	}
 	if d.keeper != nil {
 		deps.Confirm = d.keeper.Confirm

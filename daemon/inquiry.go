@@ -58,6 +58,9 @@ func (d *Daemon) confirm(ctx context.Context, c *arrival.Change) (a arrival.Answ
 		a.Cause = arrival.ProxyBehind
 	case !v.saved.Sync(ctx), !v.copies.Sync(ctx), !v.queries.Sync(ctx), !v.drains.Sync(ctx):
 		a.Cause = arrival.Unsaved
+	case c.IsMaintenance() && c.Datacenter == own && catalog.EqualFold(c.Drain.Node(), d.settings.Node.Name) &&
+		d.local.HasUnsavedMaintenance():
+		a.Cause = arrival.Unsaved
 	case d.store != nil:
 		a.Findings.Merge(d.srv.Drains.FindKept(ctx, c))
 	}

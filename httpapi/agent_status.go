@@ -14,7 +14,7 @@ func (s *Server) situation() *situation.Reader {
 		Base: s.Base, Members: func(wan bool) []Member { return d.Pool.Members(wan) }, Survey: d.Steered.Survey,
 		FullCopies: d.FullCopies, Sources: d.Sources.List, DNSState: d.DNSState, DNS: d.DNS, Tokens: d.ReviewTokens, Enrolment: d.Enrolment,
 		Configuration: d.Configuration, SteeredPort: d.Steered.PortStatus, CPU: d.CPU, Setup: d.Setup, Exposure: d.Exposure,
-		Shortages: d.Shortages,
+		Shortages: d.Shortages, Registrations: d.Registrations,
 	}
 	if d.Setup == nil {
 		r.Setup = func(context.Context) setupcheck.Facts { return setupcheck.Facts{} }

@@ -100,6 +100,8 @@ type Deps struct {
 	Exposure func() condition.List
 	// Shortages reports what has not fitted into the agent's memory. It may be nil.
 	Shortages func() condition.List
+	// Registrations reports changes of the agent that are not sent or not saved. It may be nil.
+	Registrations func() condition.List
 	// GiveWay makes this server drop its raft history for another one. It is nil on a client agent.
 	GiveWay func(ctx context.Context, dry bool) (*lineage.Handover, error)
 	// Enrolment returns the machine's enrolment status. It is nil unless identity_dir is set.

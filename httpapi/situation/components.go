@@ -83,6 +83,8 @@ func Components() []Component {
 		{Source: Machine, topic: "dns", What: "the load of DNS", title: "This agent falls behind its DNS queries",
 			read: (*reportBuilder).overload},
 		{Source: Machine, topic: "gossip", What: "the gossip key", read: (*reportBuilder).exposure},
+		{Source: Machine, topic: "agent", What: "the registrations", title: "This agent cannot send or save its changes",
+			read: (*reportBuilder).registrations},
 		{Source: Machine, topic: "agent", What: "the load of the API", read: (*reportBuilder).turns},
 		{Source: Agent, topic: "memory", What: "the agent's memory", title: "This agent lacks memory", read: (*reportBuilder).shortages,
 			everyName: true},
@@ -178,6 +180,13 @@ func (r *reportBuilder) shortages(context.Context) (condition.Reporter, error) {
 		return condition.List{}, nil
 	}
 	return r.Shortages(), nil
+}
+
+func (r *reportBuilder) registrations(context.Context) (condition.Reporter, error) {
+	if r.Registrations == nil {
+		return condition.List{}, nil
+	}
+	return r.Registrations(), nil
 }
 
 func (r *reportBuilder) fullCopies(context.Context) (condition.Reporter, error) {

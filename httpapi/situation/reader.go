@@ -52,6 +52,7 @@ type Reader struct {
 	Enrolment   func() trust.Status                        // nil without identity_dir
 
 	ParseName     func(string) authdns.Name      // nil if DNS is off
+	Registrations func() condition.List          // nil if nothing is reported
 	Exposure      func() condition.List          // nil if nothing is reported
 	Shortages     func() condition.List          // nil if nothing is reported
 	CPU           *cpu.Limiter                   // nil if nothing is limited

@@ -9,7 +9,7 @@ func agentGroup() Group {
 		AgentError, OtherAgent, AgentNamedDifferently, ConfigurationNotFound, ConfigurationInvalid, ConfigurationWarning,
 		FileSkipped, ReloadFails, ReloadNeeded, RestartNeeded, DataNotOnVolume, FewOpenFiles, AgentOutdated, AgentUnsupported, ServersOutdated,
 		CheckSandboxed, RegistrationsUnreadable, RequestsWait, NameTooLarge, NamesEvicted, MessageTooLarge,
-		Unchecked, MoreFindings,
+		SyncFails, RegistrationsUnsaved, Unchecked, MoreFindings,
 	}}
 }
 
@@ -106,6 +106,17 @@ var (
 		Code: "registrations-unreadable", Topic: "configuration", Severity: Degraded,
 		Meaning: "The agent runs without saved services or checks, because its user may not read their files.",
 		Remedy:  do("run: %s; then restart the agent", cmd{"sudo", "chown", "-R", "{USER}", "{PATH}"}),
+	}
+	SyncFails = Problem{
+		Code: "sync-fails", Topic: "agent", Severity: Degraded,
+		Meaning: "The agent cannot bring the catalog in line with its services and checks, although there is a leader.",
+		Follows: []Code{"no-server", "no-leader"},
+		Remedy:  do("read the agent's log (%s); if a reply is too large, upgrade the servers", cmd{"journalctl", "-u", "consul"}),
+	}
+	RegistrationsUnsaved = Problem{
+		Code: "registrations-unsaved", Topic: "agent", Severity: Degraded,
+		Meaning: "A maintenance, a deregistration or the status of a TTL check is in effect, but the agent could not save it.",
+		Remedy:  do("free some space on the disk of data_dir, or repair it, before the agent restarts"),
 	}
 	AgentStopped = Problem{
 		Code: "agent-stopped", Topic: "agent", Severity: Degraded,
