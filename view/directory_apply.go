@@ -92,7 +92,7 @@ func (u *update) change(c changefeed.Change) {
 		}
 	case changefeed.InstanceSet:
 		if i := c.Instance; i != nil && i.Node != nil && i.Service != nil {
-			u.setInstance(WithoutDefinitions(i))
+			u.setInstance(withBoundedTexts(WithoutDefinitions(i)))
 		}
 	case changefeed.InstanceGone:
 		if i := c.Instance; i != nil && i.Node != nil && i.Service != nil {

@@ -13,3 +13,6 @@ func (b *Budget) Used() (subscriptions, names, bytes int) {
 func (r *Relay) Session(ctx context.Context, limit *Detour) (Session, error) {
 	return sessionOf(newPollSession(ctx, r.cfg.Heartbeat, func(wake func()) (Subscriber, error) { return r.Subscribe(ctx, limit, wake) }))
 }
+
+// Split divides an event into the parts that are sent.
+func Split(e Event) []Event { return split(e) }

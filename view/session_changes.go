@@ -105,6 +105,7 @@ func memberChanges(now *Service, keys map[key]struct{}) []changefeed.Change {
 // second at 512 kbit/s.
 const (
 	partChanges = 32
+	partWeight  = 2 << 20 // keeps a part of large instances below the limit of a message
 	partHashes  = 2 << 10
 )
 
@@ -114,14 +115,14 @@ func split(e Event) []Event {
 	if e.Subject.Kind == KindZone {
 		changes = 1 // each change is already a patch part, bounded by dnszone.PartSize
 	}
-	if len(e.Changes) <= changes && len(e.Added) <= partHashes && len(e.Removed) <= partHashes {
+	if len(e.Changes) == fitting(e.Changes, changes) && len(e.Added) <= partHashes && len(e.Removed) <= partHashes {
 		return []Event{e}
 	}
 	var out []Event
 	rest := e
 	for {
 		p := Event{Subject: e.Subject, Seq: e.Seq, LeaderAge: e.LeaderAge, Reset: rest.Reset}
-		p.Changes, rest.Changes = cut(rest.Changes, changes)
+		p.Changes, rest.Changes = cut(rest.Changes, fitting(rest.Changes, changes))
 		p.Added, rest.Added = cut(rest.Added, partHashes)
 		p.Removed, rest.Removed = cut(rest.Removed, partHashes)
 		rest.Reset = false
@@ -131,6 +132,21 @@ func split(e Event) []Event {
 			return out
 		}
 	}
+}
+
+// fitting returns how many of the changes go into the next part, which has at least one and at most limit.
+func fitting(changes []changefeed.Change, limit int) int {
+	limit = min(limit, len(changes))
+	if limit <= 1 {
+		return limit
+	}
+	weight := 0
+	for n, c := range changes[:limit] {
+		if weight += weigh(c); weight > partWeight {
+			return max(1, n)
+		}
+	}
+	return limit
 }
 
 func cut[T any](s []T, n int) (head, rest []T) {
