@@ -63,7 +63,7 @@ func (r *Resolver) recheck(secret string, now time.Time) (*Principal, error) {
 	old := r.tokens.Get(secret)
 	younger := func(limit time.Duration) bool { return old != nil && now.Sub(old.at) < limit }
 	if !younger(max(r.RecheckInterval(), minRefresh)) {
-		r.enqueue(secret)
+		r.enqueue(secret, old == nil) // it may have been a local token, which was deleted
 	}
 	switch {
 	case r.isDown(now) && !younger(r.cfg.TTL):
@@ -74,12 +74,16 @@ func (r *Resolver) recheck(secret string, now time.Time) (*Principal, error) {
 	return nil, ErrPending
 }
 
-// enqueue schedules a lookup in the background. The caller holds r.mu.
-func (r *Resolver) enqueue(secret string) {
+// enqueue schedules a lookup in the background. An urgent one goes before the routine ones. The caller holds r.mu.
+func (r *Resolver) enqueue(secret string, urgent bool) {
 	if r.closed || r.queued[secret] {
 		return
 	}
 	r.queued[secret], r.queue = true, append(r.queue, secret)
+	if last := len(r.queue) - 1; urgent {
+		copy(r.queue[1:], r.queue[:last])
+		r.queue[0] = secret
+	}
 	if r.refreshers < maxRefreshers && r.refreshers*refreshBatch < len(r.queued) {
 		r.refreshers++
 		r.wg.Go(r.refresh)

@@ -21,6 +21,7 @@ type fileQueue struct {
 	wg     sync.WaitGroup
 
 	mu      sync.Mutex        // guards the fields below, and those of the groups until they are done
+	staged  fileGroup         // the changes of the request that holds the registrar's lock; group queues them in one step
 	next    *fileGroup        // nil if nothing is queued
 	writing *fileGroup        // nil if the disk is idle
 	began   time.Time         // when the write of that group began
@@ -31,7 +32,9 @@ type fileQueue struct {
 }
 
 func newFileQueue() *fileQueue {
-	return &fileQueue{write: writeFiles, failed: make(chan struct{}, 1), unsaved: map[string][]byte{}}
+	q := &fileQueue{write: writeFiles, failed: make(chan struct{}, 1), unsaved: map[string][]byte{}}
+	q.staged.files = map[string][]byte{}
+	return q
 }
 
 var errClosed = fault.Newf(fault.Unavailable, "the agent is shutting down or restarting: repeat the request when it runs again")
@@ -46,14 +49,15 @@ type fileGroup struct {
 	err     error
 }
 
-// put queues data to be written to path. If data is nil, the file is removed instead.
+// put stages data to be written to path. If data is nil, the file is removed instead.
 func (q *fileQueue) put(path string, data []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.putLocked(path, data)
+	q.staged.files[path] = data
 }
 
-func (q *fileQueue) putLocked(path string, data []byte) {
+// enqueue adds a file to the next group. q.mu must be held.
+func (q *fileQueue) enqueue(path string, data []byte) {
 	if q.next == nil {
 		q.next = &fileGroup{queue: q, files: make(map[string][]byte), done: make(chan struct{})}
 	}
@@ -64,10 +68,22 @@ func (q *fileQueue) putLocked(path string, data []byte) {
 	q.next.files[path] = data
 }
 
-// group returns the queued changes. The caller must still hold the lock that it held while calling put.
+// group queues the staged changes, and returns all queued ones. The caller must still hold the lock that it held while calling put.
 func (q *fileQueue) group() *fileGroup {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	return q.groupLocked()
+}
+
+func (q *fileQueue) groupLocked() *fileGroup {
+	for path, data := range q.staged.files {
+		q.enqueue(path, data)
+	}
+	if q.staged.insists && q.next != nil {
+		q.next.insists = true
+	}
+	clear(q.staged.files)
+	q.staged.insists = false
 	return q.next
 }
 

@@ -22,13 +22,11 @@ var (
 	errDiskHangs = errors.New("the disk of data_dir does not respond")
 )
 
-// insist makes the queue repeat the queued changes until they are on disk. It has the same locking requirement as group.
+// insist makes the queue repeat the staged changes until they are on disk. It has the same locking requirement as group.
 func (q *fileQueue) insist() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.next != nil {
-		q.next.insists = true
-	}
+	q.staged.insists = true
 }
 
 // owed returns the content of a file that is unsaved, or that will be if the present write fails. q.mu must be held.
@@ -43,8 +41,10 @@ func (q *fileQueue) owed(path string) (data []byte, ok bool) {
 func (q *fileQueue) putAgain(path string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if data, owed := q.owed(path); owed && !q.next.has(path) {
-		q.putLocked(path, data)
+	if q.next.has(path) {
+		q.staged.files[path] = q.next.files[path] // the group may start before the caller asks for it
+	} else if data, owed := q.owed(path); owed {
+		q.staged.files[path] = data
 	}
 }
 
@@ -61,9 +61,9 @@ func (q *fileQueue) retry() *fileGroup {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for path, data := range q.unsaved {
-		q.putLocked(path, data)
+		q.enqueue(path, data)
 	}
-	return q.next
+	return q.groupLocked()
 }
 
 // keepRetrying writes the unsaved files until they are on disk, or until ctx is done.

@@ -71,3 +71,18 @@ func TestWithdrawalsNeedNoDisk(t *testing.T) {
 		})
 	}
 }
+
+// TestRequestKeepsItsFilesWhenAGroupStarts starts an earlier request's group while a later request adds its files.
+func TestRequestKeepsItsFilesWhenAGroupStarts(t *testing.T) {
+	q := newFileQueue()
+	q.write = func(map[string][]byte) error { return syscall.ENOSPC }
+	q.put("earlier", []byte("x"))
+	earlier := q.group()
+	q.put("maintenance", []byte("x"))
+	_ = earlier.wait() // fails like all writes
+	q.insist()
+	if err := q.group().wait(); err == nil || !q.lacks("maintenance") {
+		t.Errorf("the later request got %v, and its file is retried: %t; want the error and a retry", err, q.lacks("maintenance"))
+	}
+	q.close()
+}

@@ -99,25 +99,20 @@ func (s *Syncer) change(j *job) rpc.SyncChange {
 // servers commit checks last.
 func batches(jobs []*job) [][]*job {
 	var out [][]*job
-	begin, bytes := 0, 0
+	begin, bytes, failsNode := 0, 0, false
 	for i, j := range jobs {
 		n := j.weight()
 		full := i-begin >= rpc.MaxSyncChanges || bytes+n > maxSyncBytes
-		if i > begin && (full || j.mustFollow(jobs[i-1])) {
+		if i > begin && (full || (j.dropCheck != "" && jobs[i-1].dropCheck == "") || (j.service != nil && failsNode)) {
 			out = append(out, jobs[begin:i])
-			begin, bytes = i, 0
+			begin, bytes, failsNode = i, 0, false
 		}
-		bytes += n
+		bytes, failsNode = bytes+n, failsNode || j.failsNode()
 	}
 	if begin < len(jobs) {
 		out = append(out, jobs[begin:])
 	}
 	return out
-}
-
-// mustFollow reports whether j may be sent only after the job before it is committed.
-func (j *job) mustFollow(before *job) bool {
-	return (j.dropCheck != "" && before.dropCheck == "") || (j.service != nil && before.failsNode())
 }
 
 // failsNode reports whether j writes a check that can take all instances of the node out.

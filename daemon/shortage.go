@@ -18,6 +18,10 @@ func (d *Daemon) shortages() (l condition.List) {
 		l.Add(condition.NamesEvicted, "this agent keeps %d names in %s, so it has dropped names in use %d times, most recently %s",
 			names.Limits.Names, size, names.Evicted, names.Last)
 	}
+	if last, ok := d.views.queries.LastEviction(); ok {
+		l.Add(condition.NamesEvicted, "this agent keeps %d instances for prepared queries, so it has dropped the result of %q while that was in use",
+			last.Limit, last.Query)
+	}
 	if last, ok := d.memory.LastRefusal(); ok {
 		l.Add(condition.MessageTooLarge, "a call between agents was refused %s ago: %s", time.Since(last.At).Round(time.Second), last.Text)
 	}

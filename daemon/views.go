@@ -267,7 +267,7 @@ func (v *views) openQueries(ctx context.Context, d *Daemon) error {
 	servers := &prepared.Servers{
 		Datacenter: s.Node.Datacenter, Node: s.Node.Name, Caller: d.caller, Token: d.tokens.DNS, Views: v.all, Mirror: v.names,
 		AsksPrimary: func() bool { return s.ACL.Enabled && d.primary() != s.Node.Datacenter }, Clock: d.opts.Clock,
-		Bytes: d.plan.Names / 2,
+		Bytes: d.plan.Names,
 	}
 	v.queries = servers.NewCache()
 	d.onClose("prepared queries", v.queries.Close)

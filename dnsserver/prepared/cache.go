@@ -66,7 +66,8 @@ type Cache struct {
 	running    map[*run]bool         // the executions in the background
 	generation uint64                // incremented by Forget
 	owner      string                // identifies the ACL token used to fetch the results
-	dirty      chan struct{}         // signals that the cache file needs rewriting
+	eviction   Eviction
+	dirty      chan struct{} // signals that the cache file needs rewriting
 
 	hasFile          atomic.Bool
 	changes, written atomic.Uint64 // how many changes there have been, and how many of them the file has
@@ -162,9 +163,26 @@ func (c *Cache) set(k key, a Answer) *entry {
 	c.instances += len(a.held()) - len(e.answer.held())
 	e.answer, e.failed = a, time.Time{}
 	for last := c.lru.Back(); last != el && (len(c.entries) > c.cfg.Names || c.instances > c.cfg.Instances); last = c.lru.Back() {
+		if victim := last.Value.(*entry); c.instances > c.cfg.Instances && time.Since(victim.used) < c.cfg.Idle {
+			c.eviction = Eviction{Query: victim.name, Limit: c.cfg.Instances, At: time.Now()}
+		}
 		c.drop(last)
 	}
 	return e
+}
+
+// Eviction describes a result that was dropped while it was in use, because the cache had too many instances.
+type Eviction struct {
+	Query string
+	Limit int // Config.Instances
+	At    time.Time
+}
+
+// LastEviction returns the last Eviction. ok is false if there was none in the last 15 minutes.
+func (c *Cache) LastEviction() (_ Eviction, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.eviction, time.Since(c.eviction.At) < 15*time.Minute
 }
 
 // empty drops the entry of a query that now returns no instances or an invalidating error. It leaves a tombstone in c.emptied, so

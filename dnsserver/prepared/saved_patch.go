@@ -14,7 +14,7 @@ import (
 	"consul.internal/view"
 )
 
-// patchHead is the size of the length and the checksum before each patch.
+// patchHead is the size of the length and the checksum before the patches of one write.
 const patchHead = 4 + 4
 
 var errBadPatch = errors.New("the file of cached query results is damaged: a change does not fit; it is replaced by new results")
@@ -125,14 +125,14 @@ func (a Answer) timeless() Answer {
 	}
 }
 
-// appendPatch appends the encoding of p to b.
-func appendPatch(b []byte, p patch) ([]byte, error) {
-	raw, err := cbor.Marshal(p)
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(raw)))
-	return append(binary.LittleEndian.AppendUint32(b, checksum(raw)), raw...), err
+// encodePatches returns the patches of one write as one record, so that a crash can damage only the last record of a file.
+func encodePatches(patches []patch) ([]byte, error) {
+	raw, err := cbor.Marshal(patches)
+	head := binary.LittleEndian.AppendUint32(nil, uint32(len(raw)))
+	return append(binary.LittleEndian.AppendUint32(head, checksum(raw)), raw...), err
 }
 
-// applyPatches returns list with the patches in data. It ignores an incomplete last patch, which a crash has interrupted.
+// applyPatches returns list with the patches in data. It ignores an incomplete last record, which a crash has interrupted.
 func applyPatches(dec cbor.DecMode, list []savedResult, data []byte) ([]savedResult, error) {
 	for len(data) >= patchHead {
 		size, sum := uint64(binary.LittleEndian.Uint32(data)), binary.LittleEndian.Uint32(data[4:])
@@ -143,13 +143,15 @@ func applyPatches(dec cbor.DecMode, list []savedResult, data []byte) ([]savedRes
 		if data = data[size:]; checksum(raw) != sum && len(data) == 0 {
 			break
 		}
-		var p patch
-		if checksum(raw) != sum || dec.Unmarshal(raw, &p) != nil || p.Result.Name == "" {
+		var patches []patch
+		if checksum(raw) != sum || dec.Unmarshal(raw, &patches) != nil {
 			return nil, errBadPatch
 		}
-		var ok bool
-		if list, ok = p.apply(list); !ok {
-			return nil, errBadPatch
+		for _, p := range patches {
+			var ok bool
+			if list, ok = p.apply(list); !ok || p.Result.Name == "" {
+				return nil, errBadPatch
+			}
 		}
 	}
 	return list, nil

@@ -159,7 +159,7 @@ func FuzzDecode(f *testing.F) {
 	first := savedResult{Name: "q", Answer: resultOn("a")}
 	change, _ := newPatch(first, savedResult{Name: "q", Answer: resultOn("b")})
 	list, _ := cbor.Marshal([]savedResult{first})
-	patched, _ := cbor.Marshal(change)
+	patched, _ := cbor.Marshal([]patch{change})
 	f.Add([]byte{0x80}, []byte{})
 	f.Add(list, patched)
 	f.Fuzz(func(t *testing.T, raw, change []byte) {
@@ -297,4 +297,24 @@ func askAfterStart(t *testing.T, path string, reply Answer, failure error) strin
 		t.Fatal(err)
 	}
 	return r.Instances[0].Node.Name
+}
+
+func TestEvictionInUseIsReported(t *testing.T) {
+	for pause, want := range map[time.Duration]bool{time.Second: true, time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := DefaultConfig()
+			cfg.Instances = 1
+			c := New(cfg, func(context.Context, authdns.PreparedQuery, uint64) (Answer, error) { return resultOn("n"), nil })
+			defer c.Close()
+			for _, name := range []string{"a", "b"} {
+				time.Sleep(pause)
+				if _, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: name}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if last, got := c.LastEviction(); got != want || (got && last.Query != "a") {
+				t.Errorf("after a pause of %v: LastEviction = %+v, %t; want %t", pause, last, got, want)
+			}
+		})
+	}
 }

@@ -36,10 +36,9 @@ func (s *savedResult) key() key { return key{s.Datacenter, s.Name} }
 func (f *file) write(owner string, results, tombstones []savedResult) (err error) {
 	patches, ok := f.update(owner, results, tombstones)
 	var data []byte
-	for _, p := range patches {
-		if data, err = appendPatch(data, p); err != nil {
-			ok = false // the rewrite reports it
-		}
+	if ok && len(patches) > 0 {
+		data, err = encodePatches(patches)
+		ok = err == nil // the rewrite reports an error
 	}
 	if f.room -= len(data); !ok || f.room < 0 {
 		err = f.rewrite(results, tombstones)
