@@ -53,6 +53,7 @@ SIZES_BINARY = $(if $(DIVISOR),$(BUILD)/consul-divided,$(BINARY))
 test-sizes: ### run every route and command, watches and an outage at a ROW of the sizing table: 1000, 30000 or 300000 (root; RUN, BINARY, DIVISOR)
 	$(if $(filter file,$(origin BINARY)),$(GO) build -o $(SIZES_BINARY) \
 		-ldflags '$(LDFLAGS) $(if $(DIVISOR),-X consul.internal/rpc/codec.divisor=$(DIVISOR))' ./cmd/consul)
+	$(if $(RUN),,$(GO) test -count=1 -run '^TestSizes' ./gossip ./rpc/push)
 	CONSUL_BINARY=$(abspath $(SIZES_BINARY)) $(GO) test -count=1 -v -vet=off -timeout 2h $(IN_NAMESPACE) \
 		-run '^Test(EverythingHasACase|Row|Growth)$$/($(RUN))' ./test/sizes -args -sizes.row=$(ROW) -sizes.divisor=$(or $(DIVISOR),0) \
 		-sizes.costs=$(abspath $(BUILD))/sizes
