@@ -168,7 +168,9 @@ func (v *views) openDisk(ctx context.Context, d *Daemon) (err error) {
 		d.onClose("saved views", file.Close)
 		return file, file.Open(ctx)
 	}
-	if v.saved, err = open(saved.DefaultConfig(filepath.Join(dir, "names"))); err != nil {
+	names := saved.DefaultConfig(filepath.Join(dir, "names"))
+	names.Records += d.mirrorRole().Limits().Names - view.DefaultBudgetConfig().Names // a server keeps more
+	if v.saved, err = open(names); err != nil {
 		return err
 	}
 	if d.settings.ACL.Enabled {

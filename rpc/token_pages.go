@@ -2,8 +2,10 @@ package rpc
 
 import (
 	"context"
+	"slices"
 	"strings"
 
+	"consul.internal/acl"
 	"consul.internal/internal/fault"
 )
 
@@ -17,23 +19,30 @@ const (
 // ReadMoreTokens completes out, the first reply to the Paged request in. The list then contains each token that has existed
 // throughout the calls. It keeps the index of the first reply, so that a blocking query misses no change.
 func ReadMoreTokens(ctx context.Context, c Caller, in ACLTokenListRequest, out *ACLTokensReply) error {
-	in.MinIndex = 0
-	for pages := 1; out.More && len(out.Tokens) > 0; pages++ {
+	for pages := 1; out.More; pages++ {
 		if pages == maxTokenPages {
 			return fault.Newf(fault.Invalid, "there are more than %d tokens: filter the list by policy, role or auth method", len(out.Tokens))
 		}
-		in.After = strings.ToLower(out.Tokens[len(out.Tokens)-1].AccessorID)
-		page, err := Call(ctx, c, ACLTokenList, new(in))
+		page, err := NextTokens(ctx, c, in, out.Tokens)
 		if err != nil {
 			return err
 		}
-		// A server of release 0.7.0 starts from the beginning, so the filter is applied again.
-		for _, t := range page.Tokens {
-			if strings.ToLower(t.AccessorID) > in.After {
-				out.Tokens = append(out.Tokens, t)
-			}
-		}
-		out.More = page.More
+		out.Tokens, out.More = append(out.Tokens, page.Tokens...), page.More
 	}
 	return nil
+}
+
+// NextTokens returns the page that follows the tokens before, for the Paged request in.
+func NextTokens(ctx context.Context, c Caller, in ACLTokenListRequest, before []*acl.Token) (*ACLTokensReply, error) {
+	if len(before) == 0 {
+		return new(ACLTokensReply), nil
+	}
+	in.MinIndex, in.After = 0, strings.ToLower(before[len(before)-1].AccessorID)
+	page, err := Call(ctx, c, ACLTokenList, &in)
+	if err != nil {
+		return nil, err
+	}
+	// A server of release 0.7.0 starts from the beginning, so the filter is applied again.
+	page.Tokens = slices.DeleteFunc(slices.Clone(page.Tokens), func(t *acl.Token) bool { return strings.ToLower(t.AccessorID) <= in.After })
+	return page, nil
 }

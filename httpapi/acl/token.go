@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -65,25 +66,43 @@ func (a handlers) bootstrap(_ http.ResponseWriter, r *http.Request) (any, error)
 
 func (a handlers) tokens(w http.ResponseWriter, r *http.Request) (any, error) {
 	q := r.URL.Query()
-	out, err := a.readTokens(w, r, rpc.ACLTokenListRequest{
-		Policy: q.Get("policy"), Role: q.Get("role"), AuthMethod: q.Get("authmethod"), ServiceName: q.Get("servicename"),
-	})
+	in := rpc.ACLTokenListRequest{Policy: q.Get("policy"), Role: q.Get("role"), AuthMethod: q.Get("authmethod"), ServiceName: q.Get("servicename")}
+	out, err := a.firstTokens(w, r, &in)
 	if err != nil {
 		return nil, err
 	}
-	list := make([]*acl.Token, len(out.Tokens))
-	for i, t := range out.Tokens {
-		list[i] = inUTC(t)
+	present := func() []*acl.Token {
+		list := make([]*acl.Token, len(out.Tokens))
+		for i, t := range out.Tokens {
+			list[i] = inUTC(t)
+		}
+		return list
 	}
-	return list, nil
+	if !out.More {
+		return present(), nil
+	}
+	return edge.SendPages(w, r, a.Base, present(), func() ([]*acl.Token, error) {
+		if !out.More {
+			return nil, io.EOF
+		}
+		if out, err = rpc.NextTokens(r.Context(), a.Caller, in, out.Tokens); err != nil {
+			return nil, edge.Remote(err)
+		}
+		return present(), nil
+	})
+}
+
+// firstTokens completes in from the parameters of r, and reads the first page of the tokens that match it.
+func (a handlers) firstTokens(w http.ResponseWriter, r *http.Request, in *rpc.ACLTokenListRequest) (*rpc.ACLTokensReply, error) {
+	return read(a, w, r, rpc.ACLTokenList, func(o rpc.ReadOptions) *rpc.ACLTokenListRequest {
+		in.ReadOptions, in.Paged = o, true
+		return new(*in)
+	})
 }
 
 // readTokens reads all pages of the tokens that match the filters of in.
 func (a handlers) readTokens(w http.ResponseWriter, r *http.Request, in rpc.ACLTokenListRequest) (*rpc.ACLTokensReply, error) {
-	out, err := read(a, w, r, rpc.ACLTokenList, func(o rpc.ReadOptions) *rpc.ACLTokenListRequest {
-		in.ReadOptions, in.Paged = o, true
-		return new(in)
-	})
+	out, err := a.firstTokens(w, r, &in)
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ func (l Limit) Plan(server bool) Plan {
 	if server {
 		p.Names, p.Replies, p.LargestReply = part(4, unbounded), part(8, unbounded), part(8, unbounded)
 	} else {
-		p.Names, p.Replies, p.LargestReply = part(3, 512*mib), part(4, 64*mib), part(3, unbounded)
+		p.Names, p.Replies, p.LargestReply = part(3, 512*mib), part(8, 64*mib), part(3, unbounded)
 	}
 	return p
 }

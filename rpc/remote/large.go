@@ -24,8 +24,8 @@ import (
 // call can still be retried. Otherwise it passes them to its rpc.Outlet one by one, and gRPC's flow control holds back the server.
 // Any other large reply travels in pieces, and needs its memory at once.
 //
-// For example, a client agent with 20 MB for replies asks a follower for 90 MB of checks. It collects the first 10 MB, writes them to
-// its HTTP client, and goes on with 1.5 MB. The follower does the same between the leader and the client agent.
+// For example, a client agent with 10 MB for replies asks a follower for 90 MB of checks. It collects what fits into 5 MB, writes it to
+// its HTTP client, and goes on with 2 MB. The follower does the same between the leader and the client agent.
 const (
 	roomHeader = "consul-room"
 	// indexTrailer carries the index of a reply that was dropped; see rpc.Reread.

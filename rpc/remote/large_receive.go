@@ -26,6 +26,7 @@ type receiver struct {
 	share  *memory.Share // nil until the call needs one
 	held   int           // memory of what out holds
 	length int           // encoded size of what has been decoded
+	last   int           // memory of the last message
 	wanted int           // the share that errOutgrown asks for
 	passes bool          // the list goes to the outlet part by part
 	passed bool          // the outlet has got a part
@@ -98,7 +99,7 @@ func (r *receiver) admit(ctx context.Context, length, bytes int, isPart bool) er
 		return r.replies.Refuse("the reply to %s needs more than the %d MiB that this agent allows one reply: "+
 			"ask for less, or allow the agent more memory", r.method, limit>>20)
 	case r.passes && bytes <= max(memory.PartsShare/2, share.Bytes()-memory.PartsShare), r.passed && bytes <= 2*memory.PartsShare:
-		share.Set(max(share.Bytes(), r.held+streamWindow+bytes))
+		share.Set(max(share.Bytes(), memory.PartsShare+r.held+bytes))
 	case share.Grow(need):
 	case r.passed:
 		return memory.Busy(errors.New("an item is very large"))
@@ -120,7 +121,7 @@ func (r *receiver) decode(ctx context.Context, c grpcCodec, data []byte, into an
 		if err := r.admit(ctx, len(data), bytes, isPart); err != nil {
 			return err
 		}
-		r.held, r.length = r.held+bytes, r.length+len(data)
+		r.held, r.length, r.last = r.held+bytes, r.length+len(data), bytes
 		return nil
 	})
 }
@@ -145,6 +146,6 @@ func (r *receiver) receiveParts(s messageStream, head *incomingMessage) error {
 		}
 		list.Take()
 		r.held = 0
-		r.share.Set(memory.PartsShare)
+		r.share.Set(memory.PartsShare + r.last) // the buffers of the outlet keep the size of a part
 	}
 }

@@ -152,7 +152,10 @@ func (r *incomingMessage) join(data mem.BufferSlice) (_ mem.BufferSlice, whole b
 		r.incomplete = false
 		return nil, false
 	}
-	r.pieces = append(r.pieces, data.Materialize()[1:]...)
+	at := len(r.pieces)
+	r.pieces = append(r.pieces, make([]byte, data.Len())...)
+	data.CopyTo(r.pieces[at:])
+	r.pieces = slices.Delete(r.pieces, at, at+1) // the mark
 	return mem.BufferSlice{mem.SliceBuffer(r.pieces)}, mark[0] == lastPieceMark
 }
 
