@@ -99,3 +99,25 @@ func TestPatchesSurviveOnlyWhole(t *testing.T) {
 		t.Errorf("a damaged patch before others gives %+v, want an error", list)
 	}
 }
+
+func TestCompactedSharesWithoutChange(t *testing.T) {
+	ports := map[int]int{}
+	for id := range 100 {
+		ports[id] = 80
+	}
+	a := fetched(rand.New(rand.NewPCG(1, 2)), 1, ports, true).Answer.mapLists(func(list []*catalog.Instance, _ bool) (copies []*catalog.Instance) {
+		for n, i := range list {
+			copies = append(copies, &catalog.Instance{Node: new(*i.Node), Service: new(*i.Service)})
+			copies[n].Service.Meta = map[string]string{"digits": fmt.Sprint(len(i.Service.ID))}
+		}
+		return copies
+	})
+	got := a.compacted()
+	instances, nodes, metadata := map[*catalog.Instance]bool{}, map[*catalog.Node]bool{}, map[uintptr]bool{}
+	for _, i := range got.held() {
+		instances[i], nodes[i.Node], metadata[reflect.ValueOf(i.Service.Meta).Pointer()] = true, true, true
+	}
+	if !reflect.DeepEqual(got, a) || len(instances) != 101 || len(nodes) != 2 || len(metadata) != 3 {
+		t.Errorf("got %d instances, %d nodes and %d maps, want an equal answer with 101, 2 and 3", len(instances), len(nodes), len(metadata))
+	}
+}

@@ -128,5 +128,8 @@ func (q *Servers) fetch(ctx context.Context, ask authdns.PreparedQuery, after ui
 	a.Parent, a.Applied, a.Remote, a.Leads = out.Parent, out.Applied, out.Remote, out.Leads
 	a.Executed = out.Executed
 	a.TTL, a.HasTTL = out.DNS.Duration()
+	if elsewhere {
+		a = a.compacted()
+	}
 	return a, nil
 }

@@ -107,7 +107,7 @@ func (c *call) addAlarm(pg *page) error {
 		d.Lost = few(lost)
 	}
 	var b bytes.Buffer
-	if err := c.templates[pg.template].ExecuteTemplate(&b, "alarm", d); err != nil {
+	if err := c.execute(&b, pg.template, "alarm", d); err != nil {
 		return fmt.Errorf("could not render the banners of the web page %s: %w", pg.template, err)
 	}
 	a := c.app

@@ -158,6 +158,6 @@ func (c *call) pass(status int, p passage) (any, error) {
 	}
 	var b bytes.Buffer
 	p.Theme, p.Base = themeOf(c.r), c.path
-	err := c.templates["login"].ExecuteTemplate(&b, "passage", p)
+	err := c.execute(&b, "login", "passage", p)
 	return edge.WithCode(status, edge.Raw(b.Bytes())), err
 }

@@ -2,15 +2,17 @@ package ui
 
 import (
 	"html/template"
+	"io"
 	"io/fs"
 	"path"
 	"slices"
 	"strings"
+	"sync"
 
 	"consul.internal/internal/shell"
 )
 
-// readTemplates parses each page's template together with the shared templates.
+// readTemplates parses the shared templates. A page gets its own copy of them at its first use, because all pages together take 6 MB.
 func (a *app) readTemplates() error {
 	shared := []string{"pages/layout.html", "pages/parts.html", "pages/forms.html", "pages/status_parts.html", "pages/drains_section.html"}
 	common := template.New("layout.html").Funcs(a.funcs()).Funcs(template.FuncMap{"shellArgs": shell.Args})
@@ -27,16 +29,24 @@ func (a *app) readTemplates() error {
 		if slices.Contains(shared, name) {
 			continue
 		}
-		page, err := common.Clone()
-		if err != nil {
-			return err
-		}
-		if err := parseTemplate(page, name); err != nil {
-			return err
-		}
-		a.templates[strings.TrimSuffix(path.Base(name), ".html")] = page
+		a.templates[strings.TrimSuffix(path.Base(name), ".html")] = sync.OnceValues(func() (*template.Template, error) {
+			page, err := common.Clone()
+			if err != nil {
+				return nil, err
+			}
+			return page, parseTemplate(page, name)
+		})
 	}
 	return nil
+}
+
+// execute writes the named template of a page.
+func (a *app) execute(w io.Writer, page, name string, data any) error {
+	t, err := a.templates[page]()
+	if err != nil {
+		return err
+	}
+	return t.ExecuteTemplate(w, name, data)
 }
 
 // parseTemplate parses the named file into t, stripping newlines and tabs to keep pages small.

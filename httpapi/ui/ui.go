@@ -36,7 +36,7 @@ type app struct {
 	path      string
 	version   string              // hash of all static files
 	files     map[string][]string // names of the static files, by extension
-	templates map[string]*template.Template
+	templates map[string]func() (*template.Template, error)
 	waiting   atomic.Int64 // number of pending live update requests
 	drawings  renderCache
 	zones     zoneCache
@@ -55,7 +55,7 @@ func Routes(cfg Config, deps Deps) ([]edge.Route, error) {
 		}
 		return []edge.Route{edge.Get(cfg.At(), own)}, nil
 	}
-	a := &app{Deps: deps, cfg: cfg, path: cfg.At(), templates: map[string]*template.Template{}}
+	a := &app{Deps: deps, cfg: cfg, path: cfg.At(), templates: map[string]func() (*template.Template, error){}}
 	a.drawings.slots = map[viewKey]*slot{}
 	if err := a.readStatic(); err != nil {
 		return nil, err
@@ -269,7 +269,7 @@ func (c *call) write(pg *page, body []byte) (any, error) {
 		s.Datacenters = append(s.Datacenters, datacenterLink{dc, a.link(append([]string{dc}, pg.samePath...)...) + filters, dc == c.dc})
 	}
 	var b strings.Builder
-	if err := a.templates[pg.template].ExecuteTemplate(&b, "layout.html", &s); err != nil {
+	if err := a.execute(&b, pg.template, "layout.html", &s); err != nil {
 		return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)
 	}
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -287,7 +287,7 @@ func (c *call) body(pg *page) ([]byte, error) {
 		Token: edge.OwnToken(c.r) != "", Here: c.address(), Said: notice(c),
 	}
 	return cpu.Compute(c.client, pageSize, func() ([]byte, error) {
-		if err := c.templates[pg.template].ExecuteTemplate(&b, "content", &s); err != nil {
+		if err := c.execute(&b, pg.template, "content", &s); err != nil {
 			return nil, fmt.Errorf("could not render the web page %s: %w", pg.template, err)
 		}
 		return b.Bytes(), nil

@@ -4,7 +4,7 @@ import "math"
 
 const (
 	// programBytes is the part of the binary that is resident in a busy agent. Go's limit does not count it.
-	programBytes = 32 << 20
+	programBytes = 48 << 20
 	// minLimit is the least memory that a Plan divides. An agent needs that much whatever its caches hold.
 	minLimit = 48 << 20
 )
@@ -41,7 +41,7 @@ func (l Limit) Plan(server bool) Plan {
 	if server {
 		p.Names, p.Replies, p.LargestReply = part(4, unbounded), part(8, unbounded), part(8, unbounded)
 	} else {
-		p.Names, p.Replies, p.LargestReply = part(3, 512*mib), part(8, 64*mib), part(3, unbounded)
+		p.Names, p.Replies, p.LargestReply = part(3, 512*mib), part(8, 64*mib), part(2, unbounded)
 	}
 	return p
 }
