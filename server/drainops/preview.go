@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/capability"
@@ -59,9 +60,10 @@ func (s *Ops) preview(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainPrev
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { s.predictAll(ctx, v, d, effects) })
-	bounded, cancel := context.WithTimeout(ctx, previewTimeout)
-	defer cancel()
-	p.Stranded, p.StrandedNames, err = answers.New(s.Backend, v, s.Store.State()).Stranded(bounded, d, services)
+	if len(effects) > maxPreviewed {
+		deadline.Extend(ctx) // the remote lookups have their own limit, and the rest grows with the catalog
+	}
+	p.Stranded, p.StrandedNames, err = answers.New(s.Backend, v, s.Store.State()).Stranded(ctx, d, services)
 	if err != nil {
 		warnings.Addf("drain: not all tags, records and prepared queries were checked: %s", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -121,12 +122,14 @@ func (w *world) countDiskWrites(t *testing.T) {
 	}
 }
 
-// savedFiles returns the size and time of each file in the agents' data directories, except those of gossip.
+// savedFiles returns the size and time of each file in the agents' data directories. It leaves out the files that an agent
+// writes by a timer, whatever the catalog does: those of gossip, the record of lookups, and the time of the servers' last answer.
 func savedFiles(t *testing.T, agents []*agent) map[string]string {
 	files := map[string]string{}
 	for _, a := range agents {
 		harness.Must(t, filepath.Walk(filepath.Join(a.Dir, "data"), func(path string, info fs.FileInfo, err error) error {
-			if err == nil && !info.IsDir() && !strings.Contains(path, "/serf/") { // a temporary file may be gone
+			byTimer := strings.Contains(path, "/serf/") || slices.Contains([]string{"lookups", "cluster.json"}, filepath.Base(path))
+			if err == nil && !info.IsDir() && !byTimer { // a temporary file may be gone
 				files[a.name+strings.TrimPrefix(path, a.Dir)] = fmt.Sprint(info.Size(), " bytes at ", info.ModTime().Format(time.StampMilli))
 			}
 			return nil
