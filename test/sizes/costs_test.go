@@ -149,8 +149,8 @@ func growths(small, large map[string]cost, scale float64) (all []growth) {
 
 const maxGrowth = 1.5
 
-// TestGrowth compares the costs that the sweeps of the two upper rows have recorded.
-func TestGrowth(t *testing.T) {
+// judgeGrowth compares the costs that the sweeps of the two upper rows have recorded.
+func judgeGrowth(t *testing.T) {
 	middle, top := rows()[1], rows()[2]
 	if chosenRow(t) != top {
 		harness.RunBy(t, "test-sizes", "it compares the top row with the one below")

@@ -81,6 +81,9 @@ func TestRow(t *testing.T) {
 	}
 }
 
+// TestGrowth must come after TestRow, which records the costs.
+func TestGrowth(t *testing.T) { judgeGrowth(t) }
+
 // part runs a part of the test, and then the judgements that hold for every part.
 func (w *world) part(t *testing.T, name string, run func(*testing.T)) {
 	t.Run(name, func(t *testing.T) {
