@@ -93,6 +93,8 @@ const (
 	maxLive = 256
 	// pageTimeout is how long a page may take to load before it shows an error.
 	pageTimeout = 20 * time.Second
+	// longWork is the further time for a server that reports long work, such as the preview of a drain of a whole large datacenter.
+	longWork = time.Minute
 
 	// maxBody is the maximum size of a page's dynamic content, chosen to keep the whole page
 	// under 100 KB.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/catalog"
@@ -222,7 +223,7 @@ func (d *drainsData) preview(c *call, pg *page) error {
 	if err = cmp.Or(err, c.unblocked("/v1/drain")); err != nil {
 		return err
 	}
-	ctx, cancel := rpc.WithTimeout(c.r.Context(), drainTimeout)
+	ctx, cancel := deadline.WithTimeout(c.r.Context(), drainTimeout, longWork)
 	defer cancel()
 	out, err := rpc.Call(ctx, c.Caller, rpc.DrainPreview, &rpc.DrainRequest{Target: c.target(), Order: order})
 	if err != nil {
@@ -279,7 +280,7 @@ func (c *call) afterDrain(f url.Values) string {
 
 // changeDrain starts or ends a drain.
 func changeDrain(c *call) (any, error) {
-	ctx, cancel := rpc.WithTimeout(c.r.Context(), drainTimeout)
+	ctx, cancel := deadline.WithTimeout(c.r.Context(), drainTimeout, longWork)
 	defer cancel()
 	f := c.r.PostForm
 	var out *rpc.DrainReply

@@ -3,7 +3,6 @@ package ui
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -20,6 +19,7 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 )
 
 //go:embed static pages
@@ -186,7 +186,7 @@ func (a *app) page(c *call) (any, error) {
 		return a.live(c)
 	}
 	whole := c.r.Context()
-	ctx, cancel := context.WithTimeout(whole, pageTimeout)
+	ctx, cancel := deadline.WithTimeout(whole, pageTimeout, longWork)
 	defer cancel()
 	c = c.with(ctx)
 	switch {
