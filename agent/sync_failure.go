@@ -18,11 +18,11 @@ type syncFailure struct {
 	last  error
 }
 
-// noteResult records the result of a pass. A missing leader, a refused token and a taken name have findings of their own.
+// noteResult records the result of a pass. A missing or unreachable leader, a refused token and a taken name have findings of their own.
 func (s *Syncer) noteResult(err error) {
 	switch {
 	case err == nil && s.comparisons.failures > 0: // the pass has not tried to compare
-	case err == nil, errors.Is(err, fault.Denied), errors.Is(err, errNameTaken), !s.deps.HasLeader():
+	case err == nil, errors.Is(err, fault.Denied), errors.Is(err, errNameTaken), errors.Is(err, fault.NoLeader), !s.deps.HasLeader():
 		s.failure.Store(nil)
 	default:
 		f := &syncFailure{time.Now(), err}
