@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -65,6 +66,7 @@ func (l *meteredLink) Call(ctx context.Context, method string, in, out any) erro
 		return fault.Newf(fault.Invalid, "the reply to %s has %d bytes: %v", method, len(reply), err)
 	}
 	l.bytes.Add(int64(tablecopy.Size(in) + len(reply)))
+	reflect.ValueOf(out).Elem().SetZero() // the decoder would write into the primary's records
 	return l.codec.Decode(reply, out)
 }
 
