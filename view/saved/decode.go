@@ -2,6 +2,7 @@ package saved
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"io"
 	"slices"
@@ -16,8 +17,7 @@ type decoder struct {
 	content []byte
 	budget  int64 // bytes that may still be read; without a limit, a file with the magic at every position takes quadratic time
 
-	damaged int  // number of corrupt regions that were skipped
-	former  bool // a record has formerMagic
+	damaged int // number of corrupt regions that were skipped
 }
 
 func (c codec) newDecoder(file io.ReaderAt, size int64) *decoder {
@@ -50,7 +50,7 @@ func (d *decoder) each(visit func(*body, extent)) {
 		}
 		if record != nil && !record.More {
 			record.Part = 0
-			visit(record, extent{size, at.sum})
+			visit(record, extent{size, at.sum, at.former})
 			record = nil
 		}
 	}
@@ -83,7 +83,7 @@ func (d *decoder) next() (*body, extent) {
 		return nil, extent{}
 	}
 	if former {
-		d.former, part.Version = true, part.Position.Index // the proof of a full copy has summed these indexes
+		at.former, part.Version = true, cmp.Or(part.Version, part.Position.Index) // 0.8.0 has summed these indexes in the proof of a full copy
 	}
 	d.offset += int64(at.size)
 	return part, at

@@ -18,8 +18,8 @@ import (
 // CRC32C of length and body (Castagnoli, RFC 3720 appendix B.4), and the body in CBOR.
 const (
 	recordMagic = "cVw2" // lets the reader resynchronize after a corrupt part
-	// formerMagic begins the records of releases up to 0.8.0, which have one part and are never patches. Those releases skip parts with
-	// recordMagic. A file therefore never has both, or a downgraded agent would take the former records for the latest.
+	// formerMagic begins the records that release 0.8.0 can read, which have one part and are never patches. That release skips parts with
+	// recordMagic. So that it never serves an outdated answer, a record with Hides comes between the two forms of a name.
 	formerMagic = "cVw1"
 	recordHead  = len(recordMagic) + 4 + 4
 	maxPart     = 64 << 20 // larger than any record of release 0.8.0
@@ -41,6 +41,8 @@ type body struct {
 
 	Base    *uint32  `cbor:"b,omitempty"` // for a patch: the checksum of the last part of the record that it continues
 	Removed []member `cbor:"r,omitempty"` // for a patch
+
+	Hides bool `cbor:"h,omitempty"` // a removal that only release 0.8.0 heeds
 
 	Part int  `cbor:"i,omitempty"` // counts the parts of a record from 0
 	More bool `cbor:"m,omitempty"` // another part follows
@@ -64,6 +66,9 @@ func (b *body) valid() bool {
 	return b.Gone || setsNothing || b.record().Valid()
 }
 
+// fitsFormer reports whether release 0.8.0 can read the record.
+func (b *body) fitsFormer() bool { return b.Base == nil && len(b.Changes) <= partChanges }
+
 // bodyOf returns the on-disk form of r, or a tombstone for k if r is nil.
 func bodyOf(k key, r *view.Record) *body {
 	s := k.subject.ToStored()
@@ -77,8 +82,9 @@ func bodyOf(k key, r *view.Record) *body {
 
 // extent describes a record in the file.
 type extent struct {
-	size int
-	sum  uint32 // the checksum of the last part
+	size   int
+	sum    uint32 // the checksum of the last part
+	former bool   // the record has formerMagic
 }
 
 // codec converts record bodies to and from CBOR.
@@ -102,7 +108,10 @@ func newCodec() (codec, error) {
 // encode writes a record to w. An error of the kind fault.Invalid concerns only this record, whose parts so far a reader ignores.
 func (c codec) encode(w io.Writer, r *body) (at extent, err error) {
 	changes, removed := r.Changes, r.Removed
-	part := *r
+	part, magic := *r, recordMagic
+	if at.former = r.fitsFormer(); at.former {
+		magic = formerMagic
+	}
 	for part.More = true; part.More; part.Part++ {
 		part.Changes, changes = cut(changes)
 		part.Removed, removed = cut(removed)
@@ -116,7 +125,7 @@ func (c codec) encode(w io.Writer, r *body) (at extent, err error) {
 				"%s is too large to be saved in the DNS cache file: %d bytes; after a restart it is fetched from a server",
 				r.key().subject, len(content))
 		}
-		head := binary.BigEndian.AppendUint32([]byte(recordMagic), uint32(len(content)))
+		head := binary.BigEndian.AppendUint32([]byte(magic), uint32(len(content)))
 		at.sum = checksum(head[len(recordMagic):], content)
 		for _, b := range [][]byte{binary.BigEndian.AppendUint32(head, at.sum), content} {
 			if _, err := w.Write(b); err != nil {

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/view"
@@ -84,6 +85,9 @@ func sameMember(a, b changefeed.Change) bool {
 	return reflect.DeepEqual(a, b)
 }
 
+// smallName is the estimated size up to which a name is always written whole. That costs little, and release 0.8.0 can read it.
+const smallName = 12 << 10
+
 // body returns the record that brings the file from old to e, or nil if the file needs none. old is nil if the file lacks the name.
 // whole reports that the record replaces the earlier ones.
 func (e *entry) body(k key, old *filed) (b *body, whole bool) {
@@ -102,7 +106,7 @@ func (e *entry) body(k key, old *filed) (b *body, whole bool) {
 		if len(set)+len(gone) == 0 && r.Version != 0 && r.Version == old.Version && sameLife {
 			return nil, false
 		}
-		if whole = len(set) == len(r.Changes); !whole {
+		if whole = len(set) == len(r.Changes) || cpu.SizeOf(r.Changes) <= smallName; !whole {
 			r.Changes, removed, base = set, gone, &old.sum
 		}
 	default:

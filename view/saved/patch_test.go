@@ -136,7 +136,7 @@ func TestDamagedPatches(t *testing.T) {
 	})
 }
 
-// TestFormerFile checks that a file of release 0.8.0 is read, and that the first change leaves nothing of it for a downgraded agent.
+// TestFormerFile checks that a file of release 0.8.0 is read, and that a downgraded agent finds each name as it is now, or not at all.
 func TestFormerFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "names")
@@ -152,14 +152,48 @@ func TestFormerFile(t *testing.T) {
 		if got := s.Load("dc1"); len(got) != 1 || len(got[0].Changes) != len(web.Changes) || got[0].Version != 5 || logs.Len() > 0 {
 			t.Fatalf("got %q with logs %v, want the whole service with version 5", names(s), logs.All())
 		}
-		s.Put(recordOf("db", 6, "a"))
-		want := names(s)
-		time.Sleep(time.Second)
-		if data, err := os.ReadFile(path); err != nil || bytes.Contains(data, []byte(formerMagic)) {
-			t.Errorf("the file still has a record for release 0.8.0 (%v)", err)
-		}
-		if again, _ := openSaved(t, path); names(again) != "db@6 a, "+want {
-			t.Errorf("after the next restart: got %q", names(again))
+		for _, step := range []struct {
+			put  view.Record
+			want string // the names for release 0.8.0, with their indexes
+		}{
+			{recordOf("web", 6, "n0001"), "map[web:6]"},
+			{recordOf("db", 7, numbered(20)...), "map[db:7 web:6]"},
+			{recordOf("db", 8, numbered(21)...), "map[web:6]"},
+			{recordOf("web", 9, "n0001", "n0002"), "map[web:9]"},
+			{recordOf("db", 10, "n0001"), "map[db:10 web:9]"},
+		} {
+			s.Put(step.put)
+			time.Sleep(time.Second)
+			synctest.Wait()
+			if got := fmt.Sprint(formerNames(t, path)); got != step.want {
+				t.Errorf("release 0.8.0 would read %s, want %s", got, step.want)
+			}
+			data, _ := os.ReadFile(path)
+			if err := os.WriteFile(path+".copy", data, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			again, _ := openSaved(t, path+".copy")
+			if _ = again.Close(); names(again) != names(s) {
+				t.Errorf("after a restart: got %.80q, want %.80q", names(again), names(s))
+			}
 		}
 	})
+}
+
+// formerNames returns the indexes of the names that release 0.8.0 reads from a file.
+func formerNames(t *testing.T, path string) map[string]uint64 {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, _ := newCodec()
+	all := map[string]uint64{}
+	c.newDecoder(bytes.NewReader(data), int64(len(data))).each(func(b *body, at extent) {
+		if at.former && b.Gone {
+			delete(all, b.Name)
+		} else if at.former {
+			all[b.Name] = b.Position.Index
+		}
+	})
+	return all
 }

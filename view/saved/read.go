@@ -42,7 +42,7 @@ func (s *Store) read() {
 		s.current[k] = name.entry
 		s.unused -= int64(name.size)
 	}
-	s.rewrite = l.erase || l.skipped || d.former || d.damaged > 0
+	s.rewrite = l.erase || l.skipped || d.damaged > 0
 	if l.erase {
 		notify.Signal(s.wake)
 		notify.Signal(s.urgent)
@@ -63,6 +63,9 @@ type loader struct {
 }
 
 func (l *loader) add(r *body, at extent) {
+	if r.Hides {
+		return
+	}
 	k := r.key()
 	old, now := l.names[k], &filed{&entry{Record: *r.record(), owner: r.Owner}, at}
 	foreign := !r.Gone && r.Owner != l.owner && !k.outlastsOwner()

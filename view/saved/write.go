@@ -71,6 +71,11 @@ func (s *Store) write(w io.Writer, k key, e *entry) error {
 		old.entry = e // releases the former output
 		return nil
 	}
+	if old != nil && old.former && !b.fitsFormer() {
+		if err := s.hideFromFormer(w, k); err != nil {
+			return err
+		}
+	}
 	at, err := s.codec.encode(w, b)
 	s.size += int64(at.size)
 	s.unused += int64(at.size)
@@ -85,7 +90,7 @@ func (s *Store) write(w io.Writer, k key, e *entry) error {
 	case err != nil:
 		return err
 	case !whole:
-		old.entry, old.sum = e, at.sum
+		old.entry, old.sum, old.former = e, at.sum, at.former
 		return nil
 	}
 	if old != nil {
@@ -97,6 +102,15 @@ func (s *Store) write(w io.Writer, k key, e *entry) error {
 		s.filed[k] = &filed{e, at}
 	}
 	return nil
+}
+
+// hideFromFormer removes a name for release 0.8.0, which cannot read its next records. Delete this when 0.8.0 is no longer supported.
+func (s *Store) hideFromFormer(w io.Writer, k key) error {
+	b := bodyOf(k, nil)
+	b.Hides = true
+	at, err := s.codec.encode(w, b)
+	s.size, s.unused = s.size+int64(at.size), s.unused+int64(at.size)
+	return err
 }
 
 // openOut opens the file for appending, unless it is open.
