@@ -14,7 +14,7 @@ import (
 // fewPatches is the size of patches below which a file is not worth rewriting.
 const fewPatches = 64 << 10
 
-// file writes the results of a Cache. It appends patches, and starts anew when they have outgrown the rest. It also starts anew when a
+// file writes the results of a Cache. It appends patches, and rewrites the file when they have outgrown the rest. It also does so when a
 // result has gone without a tombstone, because the token may no longer be allowed to read it.
 type file struct {
 	path    string

@@ -9,7 +9,7 @@ const (
 	minLimit = 48 << 20
 )
 
-// Limit is Go's memory limit in bytes, as GOMEMLIMIT sets it. The zero value stands for a machine with Assumed bytes.
+// Limit is Go's memory limit in bytes, as GOMEMLIMIT sets it. The zero value means the limit of a machine with Assumed bytes.
 type Limit int64
 
 // LimitFor returns the Limit of a process that may use allowed bytes. A tenth is left for the kernel's buffers, and for the time that

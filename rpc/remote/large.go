@@ -17,7 +17,7 @@ import (
 // Each call says in a header whether its caller has room for a large reply, which is a share of its memory.Replies. A plain read takes
 // a share in advance if plenty is free. A blocking query never does. If the reply turns out to be large and the caller has no room,
 // the server drops it and answers with the reason needsRoom. The caller then waits for a share, and reads again. A server without a
-// share of its own does the same. Whoever waits thus holds no reply.
+// share of its own does the same. A waiting request thus holds no reply.
 //
 // A large rpc.Listing travels as a head, which is the reply without its list, and as parts, which are arrays of about memory.Small
 // bytes. The caller charges each part to its share before it decodes it. It collects the parts while memory is plentiful, so that the
@@ -40,7 +40,7 @@ const (
 type room string
 
 const (
-	// roomUnknown stands for a caller of 0.8.0, which accepts one message of up to codec.MaxMessage bytes.
+	// roomUnknown means that the caller runs 0.8.0, and accepts one message of up to codec.MaxMessage bytes.
 	roomUnknown room = ""
 	roomSmall   room = "small"
 	roomLarge   room = "large"

@@ -12,6 +12,7 @@ import (
 	"consul.internal/internal/memory"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
+	"consul.internal/rpc/pace"
 )
 
 // replier performs one incoming call, and sends its reply.
@@ -148,7 +149,7 @@ func (r *replier) sendItems(ctx context.Context, watch rpc.Watch) error {
 		}
 	}
 	for next := 0; next < items.Len(); {
-		cpu.Pace(ctx) // each part queues anew, so that short lists get their turns
+		cpu.Pace(ctx) // each part takes a new place in the queue, so that short lists get their turns
 		part, err := cpu.Compute(ctx, smallReply(), func() (part []byte, err error) {
 			part, next, err = r.codec.EncodeItems(items, next, smallReply())
 			return part, errEncoding(err)
@@ -167,7 +168,7 @@ func (r *replier) sendItems(ctx context.Context, watch rpc.Watch) error {
 func (r *replier) sendInPieces(encoded []byte, watch rpc.Watch) error {
 	size := memory.Small
 	if infoOf(r.stream.Context()).sender != nil {
-		size = pacedPiece // on a narrow path, each piece counts as progress
+		size = pace.Piece // on a narrow path, each piece counts as progress
 	}
 	if len(encoded) <= 2*size {
 		return r.sendWatched(encoded, watch)

@@ -24,9 +24,6 @@ const (
 	lastPieceMark = 0xfe
 )
 
-// pacedPiece is the size of a piece on a paced connection.
-const pacedPiece = pace.Piece
-
 // piecesOf cuts a message into pieces of size bytes, and marks them.
 func piecesOf(encoded []byte, size int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
@@ -89,7 +86,7 @@ func (p *pacedSender) send(s messageStream, msg *outgoingMessage, progress func(
 		return p.sendInTurn(s, msg)
 	}
 	msg.sent = true
-	for piece := range piecesOf(msg.encoded, pacedPiece) {
+	for piece := range piecesOf(msg.encoded, pace.Piece) {
 		progress()
 		if err := p.send(s, &outgoingMessage{encoded: piece}, nil); err != nil {
 			return err

@@ -101,7 +101,7 @@ func (t Table[T]) ChangedSince(index uint64) (keys []string, known bool) {
 }
 
 // changeLogs remembers the keys of the latest changes to the replicated tables. It is only in memory, so a restore and a restart from a
-// snapshot begin it anew.
+// snapshot start a new one.
 type changeLogs struct {
 	mu     sync.Mutex
 	tables map[string]*changeLog
