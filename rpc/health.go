@@ -20,6 +20,8 @@ type ChecksRequest struct {
 type StateRequest struct {
 	ReadOptions
 	State catalog.Status
+	// Members asks for the serfHealth checks in any state. A leader asks only itself for them.
+	Members bool `cbor:",omitempty"`
 }
 
 // ChecksReply lists checks, sorted by node and check ID.

@@ -84,6 +84,11 @@ func (s *Server) healthChecks(ctx context.Context, in *rpc.ChecksRequest) (*rpc.
 }
 
 func (s *Server) healthState(ctx context.Context, in *rpc.StateRequest) (*rpc.ChecksReply, error) {
+	if in.Members {
+		return s.listChecks(ctx, &in.ReadOptions, state.Rows.Nodes, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+			return s.CatalogState().MemberChecks(ws)
+		})
+	}
 	rows := func(r state.Rows) int { return r.Checks(in.State) }
 	return s.listChecks(ctx, &in.ReadOptions, rows, func(ws memdb.WatchSet) (uint64, []*catalog.Check) {
 		return s.CatalogState().ChecksInState(ws, in.State)

@@ -13,30 +13,15 @@ import (
 // Referrers returns, for each service of any datacenter, the local services with an address that is a name for it. All names are folded.
 func (r *Resolver) Referrers() map[string][]string {
 	referrers := map[string][]string{}
-	_, services := r.state.Services(nil)
-	for service := range services {
-		_, instances := r.state.CatalogService(nil, service, false)
-		for _, i := range instances {
-			for _, address := range addressesOf(i) {
-				to := r.serviceBehind(address, maxChain)
-				if to != "" && !slices.Contains(referrers[to], catalog.Fold(service)) {
-					referrers[to] = append(referrers[to], catalog.Fold(service))
-				}
+	for i := range r.state.InstancesWithHostNames() {
+		service := catalog.Fold(i.Service.Name)
+		for _, name := range i.HostNames() {
+			if to := r.serviceBehind(name, maxChain); to != "" && !slices.Contains(referrers[to], service) {
+				referrers[to] = append(referrers[to], service)
 			}
 		}
 	}
 	return referrers
-}
-
-func addressesOf(i *catalog.Instance) []string {
-	all := []string{i.Service.Address, i.Node.Address}
-	for _, address := range i.Node.TaggedAddresses {
-		all = append(all, address)
-	}
-	for _, tagged := range i.Service.TaggedAddresses {
-		all = append(all, tagged.Address)
-	}
-	return all
 }
 
 // serviceBehind returns the first service that an address leads to, or "". The chain argument limits how many names it follows.

@@ -15,7 +15,7 @@ import (
 // An answer has one TTL for all its addresses. A drained instance can therefore get the TTL of another service in two ways. That service
 // shares the answer, as a leg of a split does. Or its address is a name that leads to the instance, and the answer follows the CNAME.
 
-// referrers caches answers.Resolver.Referrers, which reads the whole catalog, for all changes of one question.
+// referrers caches answers.Resolver.Referrers for all changes of one question.
 type referrers struct {
 	mu        sync.Mutex
 	index     uint64

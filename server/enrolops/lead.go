@@ -126,9 +126,9 @@ func (s *Ops) unenrolled(id *identity.State, wan bool) (names []string) {
 		}
 	}
 	if !wan { // a server that has just started does not know all members yet
-		_, checks := s.Store.State().ChecksInState(nil, catalog.Any)
+		_, checks := s.Store.State().MemberChecks(nil)
 		for _, c := range checks {
-			if c.CheckID == catalog.SerfHealth && !recorded[catalog.Fold(c.Node)] {
+			if !recorded[catalog.Fold(c.Node)] {
 				names = append(names, c.Node)
 			}
 		}

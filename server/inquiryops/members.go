@@ -33,15 +33,13 @@ type member struct {
 // gossip pool forgets failed members when all servers restart. It also includes the servers that autopilot has removed, which may still run.
 func (s *Ops) members() map[string]member {
 	all, st := map[string]member{}, s.Store.State()
-	_, checks := st.ChecksInState(nil, catalog.Any)
+	_, checks := st.MemberChecks(nil)
 	for _, c := range checks {
-		if c.CheckID == catalog.SerfHealth {
-			m := member{silence: inquiry.Failed}
-			if node, ok := st.Node(c.Node); ok {
-				m.agent = inquiry.AgentAt(node.ID, node.Address, 0)
-			}
-			all[catalog.Fold(c.Node)] = m
+		m := member{silence: inquiry.Failed}
+		if node, ok := st.Node(c.Node); ok {
+			m.agent = inquiry.AgentAt(node.ID, node.Address, 0)
 		}
+		all[catalog.Fold(c.Node)] = m
 	}
 	_, servers := st.CatalogService(nil, catalog.ServiceConsul, false)
 	for _, i := range servers {

@@ -365,14 +365,14 @@ func (r *Reconciler) reap(ctx context.Context, members []Member) (absent []Membe
 	r.noteFailedServers(members)
 	met := maps.Clone(r.seen)
 	r.mu.Unlock()
-	out, err := rpc.Call(ctx, r.Caller, rpc.HealthState, &rpc.StateRequest{ReadOptions: local(), State: catalog.Any})
+	out, err := rpc.Call(ctx, r.Caller, rpc.HealthState, &rpc.StateRequest{ReadOptions: local(), Members: true})
 	if err != nil {
 		return nil, err
 	}
 	r.restore.note(r.Restored())
 	for _, c := range out.Checks {
 		name := catalog.Fold(c.Node)
-		if c.CheckID != catalog.SerfHealth || known[name] {
+		if known[name] {
 			continue
 		}
 		m, failed := r.reapOne(ctx, c, met[name], members)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -60,40 +59,43 @@ func (s *site) add(l lookups.Link, readable bool) {
 	}
 }
 
+// addCatalog reads all names of nodes and services, but only those instances that can add a link.
 func (s *site) addCatalog() {
-	_, nodes := s.state.Nodes(nil)
-	for _, node := range nodes {
-		name := s.own(lookups.Node, node.Name)
-		s.addName(name, s.v.Node(node))
-		s.addHosts(name, s.v.Node(node), addressesOf(node))
-	}
+	hidden := map[string]bool{} // folded names of the services that the token may not read
 	_, services := s.state.Services(nil)
 	for _, service := range slices.AppendSeq(s.state.KeptNames(), maps.Keys(services)) {
-		name, readable := s.own(lookups.Service, service), s.v.QuotesService(service)
-		s.addName(name, readable)
-		_, instances := s.state.CatalogService(nil, service, false)
-		for _, i := range instances {
-			addresses := append(addressesOf(i.Node), i.Service.Address)
-			for _, tagged := range i.Service.TaggedAddresses {
-				addresses = append(addresses, tagged.Address)
-			}
-			s.addHosts(name, readable, addresses)
-			s.add(lookups.Link{To: s.own(lookups.Node, i.Node.Name), Note: "the SRV records of its services"}, readable && s.v.Node(i.Node))
-			s.addProxy(name, readable, &i.Service.Proxy)
+		readable := s.v.QuotesService(service)
+		s.addName(s.own(lookups.Service, service), readable)
+		if !readable {
+			hidden[catalog.Fold(service)] = true
 		}
+	}
+	reads := func(service *catalog.Service) bool {
+		return !hidden[catalog.Fold(service.Name)] && s.v.QuotesService(service.Name)
+	}
+	_, nodes := s.state.Nodes(nil)
+	for _, node := range nodes {
+		name, readable := s.own(lookups.Node, node.Name), s.v.Node(node)
+		s.addName(name, readable)
+		s.addHosts(name, readable, node.HostNames())
+		for service := range s.state.ServicesOn(node.Name) {
+			s.add(lookups.Link{To: name, Note: "the SRV records of its services"}, readable && reads(service))
+			if len(hidden) == 0 {
+				break // the other services add the same link
+			}
+		}
+	}
+	for i := range s.state.InstancesWithHostNames() {
+		s.addHosts(s.own(lookups.Service, i.Service.Name), reads(i.Service), i.HostNames())
+	}
+	for service := range s.state.MeshEndpoints() {
+		s.addProxy(s.own(lookups.Service, service.Name), reads(service), &service.Proxy)
 	}
 }
 
-func addressesOf(n *catalog.Node) []string {
-	return slices.AppendSeq([]string{n.Address}, maps.Values(n.TaggedAddresses))
-}
-
-// addHosts adds the links of the addresses that are host names. A client of any datacenter may resolve them.
-func (s *site) addHosts(from lookups.Name, readable bool, addresses []string) {
-	for _, address := range addresses {
-		if _, err := netip.ParseAddr(address); err == nil || address == "" {
-			continue
-		}
+// addHosts adds the links of addresses that are host names. A client of any datacenter may resolve them.
+func (s *site) addHosts(from lookups.Name, readable bool, hostNames []string) {
+	for _, address := range hostNames {
 		for _, to := range s.follow(address) {
 			note := "the address of " + from.TextAt("")
 			s.add(lookups.Link{From: from, To: to.In(cmp.Or(to.Datacenter, lookups.Any)), Note: note}, readable)

@@ -31,8 +31,8 @@ func (s *State) Assume(change func(*Txn) error) (*State, error) {
 // ServiceNamesOn returns the service name of each instance on a node, by folded service ID.
 func (s *State) ServiceNamesOn(node string) map[string]string {
 	names := map[string]string{}
-	for row := range withPrefix[*serviceRow](s.read(nil), tableServices, primary, nodeKey(node)) {
-		names[catalog.Fold(row.Service.ID)] = row.Service.Name
+	for service := range s.ServicesOn(node) {
+		names[catalog.Fold(service.ID)] = service.Name
 	}
 	return names
 }

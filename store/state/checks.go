@@ -14,6 +14,7 @@ const (
 	byTarget    = "target" // node and service ID; node checks have an empty service ID
 	byStatus    = "status"
 	byService   = "service"
+	byMember    = "member" // only the serfHealth checks
 )
 
 func checkTable() table {
@@ -24,6 +25,7 @@ func checkTable() table {
 			newIndex(byTarget, false, func(c *catalog.Check) (string, bool) { return serviceKey(c.Node, c.ServiceID), true }),
 			newIndex(byStatus, false, func(c *catalog.Check) (string, bool) { return joinKey(string(c.Status)), true }),
 			newIndex(byService, false, func(c *catalog.Check) (string, bool) { return nameKey(c.ServiceName), c.ServiceID != "" }),
+			newIndex(byMember, false, func(c *catalog.Check) (string, bool) { return joinKey(), c.CheckID == catalog.SerfHealth }),
 			newIndex(bySessionName, false, func(c *catalog.Check) (string, bool) { return joinKey(c.Session()), c.Session() != "" }),
 		)},
 	}
@@ -67,6 +69,12 @@ func (s *State) ChecksInState(ws memdb.WatchSet, status catalog.Status) (uint64,
 	}
 	checks := slices.AppendSeq([]*catalog.Check{}, matching[*catalog.Check](tx, tableChecks, byStatus, joinKey(string(status))))
 	return indexAt(tx, ws, keyState+string(status), nil), checks
+}
+
+// MemberChecks returns the serfHealth checks, sorted by node. Only a node that has been a member of the gossip pool has one.
+func (s *State) MemberChecks(ws memdb.WatchSet) (uint64, []*catalog.Check) {
+	tx := s.read(ws)
+	return indexAt(tx, ws, keyChecks, nil), slices.Collect(withPrefix[*catalog.Check](tx, tableChecks, byMember, ""))
 }
 
 // WatchChecks makes ws fire when any check changes.

@@ -28,6 +28,7 @@ func nodeTable() table {
 				a, err := netip.ParseAddr(n.Address)
 				return addressKey(a), err == nil // host names are not indexed
 			}),
+			newIndex(byHostName, false, func(n *catalog.Node) (string, bool) { return joinKey(), n.HostNames() != nil }),
 		)},
 	}
 }
@@ -89,11 +90,8 @@ func (s *State) NodeServices(ws memdb.WatchSet, node string) (uint64, *catalog.N
 	if !ok {
 		return index, nil, nil
 	}
-	services := []*catalog.Service{}
-	for row := range withPrefix[*serviceRow](tx, tableServices, primary, nodeKey(node)) {
-		services = append(services, row.Service)
-	}
-	return index, n, services
+	rows := withPrefix[*serviceRow](tx, tableServices, primary, nodeKey(node))
+	return index, n, slices.AppendSeq([]*catalog.Service{}, servicesOf(rows))
 }
 
 // watchNode watches for the creation of a node, given by name or ID.

@@ -38,6 +38,7 @@ func serviceTable() table {
 			newIndex(byConnect, false, func(r *serviceRow) (string, bool) {
 				return nameKey(r.Service.MeshService()), r.Service.MeshService() != ""
 			}),
+			newIndex(byHostName, false, func(r *serviceRow) (string, bool) { return joinKey(), r.Service.HostNames() != nil }),
 		)},
 	}
 }
