@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -28,22 +29,33 @@ const (
 	workers = 32
 )
 
-// each calls visit concurrently for each number below n, until ctx is done. The context passed to visit bounds remote lookups.
-func each(ctx context.Context, n int, visit func(context.Context, int)) error {
+// each calls visit concurrently with the index of each name, until ctx is done. The context passed to visit bounds remote lookups.
+// The names of one service follow each other, because the state caches a service's instances only for a moment.
+func each(ctx context.Context, names []authdns.Name, visit func(context.Context, int)) error {
 	remote, cancel := context.WithTimeout(ctx, remoteWait)
 	defer cancel()
+	order := make([]int, len(names))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Or(cmp.Compare(names[a].Label, names[b].Label), a-b) })
+	var taken atomic.Int64
 	var wg sync.WaitGroup
-	for first := range min(n, workers) {
+	for range min(len(names), workers) {
 		wg.Go(func() {
-			for i := first; i < n && ctx.Err() == nil; i += workers {
+			for ctx.Err() == nil {
 				cpu.Pace(ctx) // the workers are there for remote lookups, but most names only compute
-				visit(remote, i)
+				next := int(taken.Add(1)) - 1
+				if next >= len(order) {
+					return
+				}
+				visit(remote, order[next])
 			}
 		})
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
-		return fault.Newf(fault.Unavailable, "the preview of %d names did not finish in time", n)
+		return fault.Newf(fault.Unavailable, "the preview of %d names did not finish in time", len(names))
 	}
 	return nil
 }
@@ -101,7 +113,7 @@ func (r *Resolver) compare(ctx context.Context, after *Resolver, scope Scope) (*
 	after.collect(nil, set, scope)
 	names := set.sorted()
 	changes := make([]preview.Name, len(names))
-	err := each(ctx, len(names), func(ctx context.Context, i int) {
+	err := each(ctx, names, func(ctx context.Context, i int) {
 		n := names[i]
 		if n.Kind == authdns.Query && !after.quotes(n) && len(scope.Queries) > 0 {
 			// A token with query:write could otherwise probe the instances of a service that it may not read.

@@ -35,7 +35,7 @@ func (r *Resolver) Keeping(ctx context.Context, c *arrival.Change) ([]arrival.Ke
 	strict.onlyPassing = true
 	strict.chooser = strict.newChooser()
 	kept := make([]arrival.Kept, len(names))
-	err = each(ctx, len(names), func(ctx context.Context, i int) {
+	err = each(ctx, names, func(ctx context.Context, i int) {
 		for _, at := range []*Resolver{r, &strict} {
 			if service := drainedIn(at.resolve(ctx, names[i], maxChain).choice, c); service != "" {
 				kept[i] = at.kept(names[i], service)

@@ -50,7 +50,7 @@ func (r *Resolver) StrandedBy(ctx context.Context, d *catalog.Drain, services []
 			return r.local(t.Datacenter) && d.Affects(t.Service) && slices.ContainsFunc(t.Instances, d.Covers)
 		})
 	}
-	err = each(ctx, len(names), func(ctx context.Context, i int) { stranded[i] = givesOut(r.resolve(ctx, names[i], maxChain).choice) })
+	err = each(ctx, names, func(ctx context.Context, i int) { stranded[i] = givesOut(r.resolve(ctx, names[i], maxChain).choice) })
 	add := func(name string, quoted bool) {
 		count++
 		if quoted && len(listed) < maxListed {

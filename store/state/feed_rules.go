@@ -189,6 +189,9 @@ func (t *Txn) rulesChanged(service string) { t.rules.services.add(catalog.Fold(s
 // allRulesChanged makes the commit send every service's DNS and mesh rules to the feed.
 func (t *Txn) allRulesChanged() { t.rules.all = true }
 
+// fewServices is a number of services whose rules are cheap to read one by one.
+const fewServices = 64
+
 // appendRules appends the feed changes for modified service rules and for all other modified mesh data.
 func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
 	r, services := ruleReader{read: t.reader}, &t.rules.services
@@ -214,6 +217,9 @@ func (t *Txn) appendRules(changes []changefeed.Change) []changefeed.Change {
 	}
 	if t.rules.defaults {
 		services.add(catalog.AllServices)
+	}
+	if r.loaded == nil && len(services.list) > t.counts.Services/4+fewServices {
+		r = r.forAll() // the drain of a rack or a zone reaches most services
 	}
 	changes = slices.Grow(changes, len(services.list)+len(inMesh))
 	for _, service := range services.list {
