@@ -204,6 +204,7 @@ func trace(ctx context.Context, live *live, seen *authdns.PinnedSource, name aut
 	if name.Kind != authdns.Service && !name.IsConnect() {
 		return
 	}
+	verdicts := z.Verdicts(qtype, r, &a)
 	for _, t := range a.Choice.Used { // the instances of a failover or a redirect
 		for _, i := range t.Instances[:min(len(t.Instances), MaxExplained-len(out.Instances))] {
 			if w.FirstService != nil && slices.Contains(w.FirstService.Instances, i) {
@@ -211,7 +212,7 @@ func trace(ctx context.Context, live *live, seen *authdns.PinnedSource, name aut
 			}
 			there, e := name, explainedFor(name, i)
 			there.Datacenter, e.Datacenter, e.Service = catalog.Fold(t.Datacenter), t.Datacenter, i.Service.Name
-			e.Given, e.Reason = z.CandidateVerdict(ctx, there, qtype, i, r, &a)
+			e.Given, e.Reason = verdicts.OfCandidate(ctx, there, i)
 			e.Reason += " (" + e.Service + " in " + cmp.Or(t.Datacenter, out.Datacenter) + ")"
 			out.Instances = append(out.Instances, e)
 		}
@@ -224,7 +225,7 @@ func trace(ctx context.Context, live *live, seen *authdns.PinnedSource, name aut
 	}
 	for _, i := range w.FirstService.Instances[:min(len(w.FirstService.Instances), MaxExplained-len(out.Instances))] {
 		e := explainedFor(name, i)
-		e.Given, e.Reason = z.Verdict(ctx, name, qtype, w.FirstService, i, r, &a)
+		e.Given, e.Reason = verdicts.Of(ctx, name, w.FirstService, i)
 		out.Instances = append(out.Instances, e)
 	}
 }
@@ -249,9 +250,10 @@ func traceQuery(ctx context.Context, z *authdns.Zone, src authdns.Source, name a
 		}
 	}
 	name.Datacenter = datacenter
+	verdicts := z.Verdicts(qtype, r, whole)
 	for _, i := range instances[:min(len(instances), MaxExplained)] {
 		e := ExplainedOf(i)
-		e.Given, e.Reason = z.CandidateVerdict(ctx, name, qtype, i, r, whole)
+		e.Given, e.Reason = verdicts.OfCandidate(ctx, name, i)
 		if !catalog.EqualFold(datacenter, out.Datacenter) {
 			e.Reason += " (failover to " + datacenter + ")"
 		}

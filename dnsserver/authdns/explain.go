@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/miekg/dns"
@@ -100,16 +99,6 @@ func (z *Zone) records(ctx context.Context, name Name, qtype uint16, i *catalog.
 	return q.endpoints([]*catalog.Instance{i}, 0).Answer
 }
 
-// Verdict reports whether the reply r includes instance i, and explains why. The whole argument
-// is the reply before truncation.
-func (z *Zone) Verdict(ctx context.Context, name Name, qtype uint16,
-	svc *view.Service, i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
-	if why := cmp.Or(z.Excluded(name, svc, i), whyDrained(&whole.Choice, i)); why != "" {
-		return false, why
-	}
-	return z.CandidateVerdict(ctx, name, qtype, i, r, whole)
-}
-
 // Prepared returns the result of the prepared query that a name selects.
 func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (Result, error) {
 	if z.opt.Execute == nil {
@@ -122,35 +111,4 @@ func (z *Zone) Prepared(ctx context.Context, name Name, client netip.Addr) (Resu
 		}
 	}
 	return res, err
-}
-
-// CandidateVerdict is like Verdict but skips the eligibility checks made by Excluded.
-func (z *Zone) CandidateVerdict(ctx context.Context, name Name, qtype uint16,
-	i *catalog.Instance, r *dns.Msg, whole *Reply) (bool, string) {
-	records := z.records(ctx, name, qtype, i)
-	in := func(list []dns.RR) bool {
-		return slices.ContainsFunc(records, func(rr dns.RR) bool {
-			return (whole.Source != "" && hasRecord(list, rr)) || // a traffic policy changes SRV weights, so ignore them
-				slices.ContainsFunc(list, func(o dns.RR) bool { return dns.IsDuplicate(rr, o) })
-		})
-	}
-	switch {
-	case name.Instance != "" || qtype == dns.TypePTR:
-		return len(r.Answer) > 0, "it is healthy"
-	case len(records) == 0:
-		return false, noRecord
-	case in(r.Answer):
-		return true, "it is healthy"
-	case whole.Own != nil && whole.Own.Flatten != "" && in(whole.Answer):
-		return len(r.Answer) > 0, "it is healthy, and its host name was looked up"
-	case whole.Draw != nil:
-		return false, "it is healthy; the traffic policy has drawn others for this answer"
-	case records[0].Header().Rrtype == dns.TypeCNAME && !in(whole.Answer):
-		return false, hostNameUnused
-	case whole.Limited:
-		return false, fmt.Sprintf("the service's definition allows %d answers; others were selected", len(r.Answer))
-	case r.Truncated || (in(whole.Answer) && len(whole.Answer) > len(r.Answer)):
-		return false, fmt.Sprintf("the message has room for %d answers; others were selected", len(r.Answer))
-	}
-	return false, fmt.Sprintf("a_record_limit allows %d answers; others were selected", len(r.Answer))
 }

@@ -51,7 +51,7 @@ func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinn
 	for _, s := range c.Shares(qtype == dns.TypeSRV || (c.Policy.Traffic != nil && c.Policy.Traffic.Weighted)) {
 		shares[place{catalog.Fold(s.Target.Datacenter), s.Instance}] = s
 	}
-	total := 0.0
+	total, sent := 0.0, newRecordSet(r.Answer)
 	for n := range out {
 		o, there := &out[n], name
 		there.Datacenter = o.Datacenter
@@ -60,7 +60,7 @@ func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinn
 			continue
 		}
 		records := z.records(ctx, there, qtype, o.Instance)
-		o.Given = slices.ContainsFunc(records, func(rr dns.RR) bool { return hasRecord(r.Answer, rr) })
+		o.Given = slices.ContainsFunc(records, sent.hasUnweighted)
 		switch {
 		case len(records) == 0:
 			o.Level, o.NoRecord, o.Reason = "", true, noRecord
@@ -84,18 +84,6 @@ func (z *Zone) Outcomes(ctx context.Context, name Name, qtype uint16, seen *Pinn
 }
 
 func isCNAME(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeCNAME }
-
-// hasRecord reports whether list contains rr. It ignores the weight of an SRV record, because the weight depends on the other
-// records in the answer.
-func hasRecord(list []dns.RR, rr dns.RR) bool {
-	return slices.ContainsFunc(list, func(other dns.RR) bool {
-		a, isSRV := rr.(*dns.SRV)
-		if b, ok := other.(*dns.SRV); isSRV && ok {
-			return a.Target == b.Target && a.Port == b.Port
-		}
-		return dns.IsDuplicate(rr, other)
-	})
-}
 
 // candidates returns an Outcome for each instance of every service that the query name resolved to. Each Reason explains why the
 // instance would get no traffic. Zone.Outcomes later replaces the Reason of the instances that get traffic.
