@@ -50,6 +50,8 @@ type Set struct {
 	term   context.Context // nil unless this server is the leader
 	sweep  task
 	closed bool
+
+	sweepFailed atomic.Bool
 }
 
 // source is a followed datacenter.
@@ -178,7 +180,10 @@ func (b *Set) setTerm(term context.Context) {
 // adjust starts and stops tasks to match the current sources and leadership. b.mu must be held.
 func (b *Set) adjust() {
 	own, log := replicatedCatalog{b.deps.Store}, b.deps.Log.Named("federation")
-	b.sweep.stop()
+	sweeps := b.term != nil && !b.closed && b.sources()[b.deps.Datacenter] == nil
+	if !sweeps || b.sweepFailed.Swap(false) { // a sweep reads the whole catalog, so an ordinary reload does not repeat it
+		b.sweep.stop()
+	}
 	for _, s := range b.sources() {
 		if b.term == nil {
 			s.publish.stop()
@@ -202,9 +207,10 @@ func (b *Set) adjust() {
 			s.publish.start(b.term, s.bridge.Load().Publish)
 		}
 	}
-	if b.term != nil && !b.closed && b.sources()[b.deps.Datacenter] == nil {
+	if sweeps {
 		b.sweep.start(b.term, func(ctx context.Context) {
 			if found, err := bridge.Remove(ctx, own); err != nil && ctx.Err() == nil {
+				b.sweepFailed.Store(true)
 				log.Error("could not remove the nodes of a datacenter that is no longer followed; \"consul reload\" tries again",
 					zap.Error(err))
 			} else if found {

@@ -10,7 +10,12 @@ import (
 
 	"consul.internal/federation/bridge"
 	"consul.internal/federation/followed"
+	"consul.internal/internal/fault"
+	"consul.internal/model/catalog"
+	"consul.internal/model/kv"
 	"consul.internal/rpc"
+	"consul.internal/store/state"
+	"consul.internal/test/harness"
 	"go.uber.org/zap"
 )
 
@@ -50,6 +55,56 @@ func TestReload(t *testing.T) {
 		set.Reload(sources(""))
 		if _, err := session.Recv(); err == nil || set.Feed("old") != nil {
 			t.Error("the copy outlives its source")
+		}
+	})
+}
+
+// countingStore counts the reads of a catalog, and refuses writes while it is broken.
+type countingStore struct {
+	state  *state.State
+	reads  int
+	broken bool
+}
+
+func (s *countingStore) State() *state.State {
+	s.reads++
+	return s.state
+}
+
+func (s *countingStore) Transact(_ context.Context, ops []kv.Op) ([]kv.Result, error) {
+	if s.broken {
+		return nil, fault.Unavailable
+	}
+	tx := s.state.Begin(s.state.Index() + 1)
+	defer tx.Commit()
+	return state.Operations{Txn: tx}.Apply(ops)
+}
+
+// TestReloadRepeatsOnlyFailedSweep checks that a reload reads the catalog only while followed nodes may be left in it.
+func TestReloadRepeatsOnlyFailedSweep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &countingStore{state: state.New(nil), broken: true}
+		tx := store.state.Begin(1)
+		left := &catalog.Node{Name: "left", Address: "10.0.0.1", Meta: map[string]string{catalog.MetaFollowed: catalog.FollowedCurrent}}
+		harness.Must(t, tx.EnsureRegistration(&catalog.Registration{Node: left}))
+		tx.Commit()
+		var set followed.Set
+		set.Open(t.Context(), followed.Sources{}, followed.Deps{Datacenter: "dc1", Log: zap.NewNop(), Store: store})
+		defer set.Close()
+		go set.Lead(t.Context())
+		synctest.Wait()
+
+		store.broken = false
+		set.Reload(followed.Sources{})
+		synctest.Wait()
+		if _, there := store.state.Node(left.Name); there {
+			t.Fatal("a reload has not repeated the failed sweep")
+		}
+		before := store.reads
+		set.Reload(followed.Sources{})
+		synctest.Wait()
+		if store.reads != before {
+			t.Errorf("a reload after a successful sweep has read the catalog %d times, want 0", store.reads-before)
 		}
 	})
 }
