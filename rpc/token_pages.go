@@ -19,17 +19,33 @@ const (
 // ReadMoreTokens completes out, the first reply to the Paged request in. The list then contains each token that has existed
 // throughout the calls. It keeps the index of the first reply, so that a blocking query misses no change.
 func ReadMoreTokens(ctx context.Context, c Caller, in ACLTokenListRequest, out *ACLTokensReply) error {
-	for pages := 1; out.More; pages++ {
-		if pages == maxTokenPages {
-			return fault.Newf(fault.Invalid, "there are more than %d tokens: filter the list by policy, role or auth method", len(out.Tokens))
+	if !out.More {
+		return nil
+	}
+	var all []*acl.Token
+	if err := EachToken(ctx, c, in, out, func(t *acl.Token) { all = append(all, t) }); err != nil {
+		return err
+	}
+	out.Tokens, out.More = all, false
+	return nil
+}
+
+// EachToken calls visit for the tokens of page, the first reply to the Paged request in, and for those of the following pages.
+func EachToken(ctx context.Context, c Caller, in ACLTokenListRequest, page *ACLTokensReply, visit func(*acl.Token)) (err error) {
+	for pages, tokens := 1, 0; ; pages++ {
+		for _, t := range page.Tokens {
+			visit(t)
 		}
-		page, err := NextTokens(ctx, c, in, out.Tokens)
-		if err != nil {
+		switch tokens += len(page.Tokens); {
+		case !page.More:
+			return nil
+		case pages == maxTokenPages:
+			return fault.Newf(fault.Invalid, "there are more than %d tokens: filter the list by policy, role or auth method", tokens)
+		}
+		if page, err = NextTokens(ctx, c, in, page.Tokens); err != nil {
 			return err
 		}
-		out.Tokens, out.More = append(out.Tokens, page.Tokens...), page.More
 	}
-	return nil
 }
 
 // NextTokens returns the page that follows the tokens before, for the Paged request in.

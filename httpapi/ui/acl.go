@@ -81,12 +81,8 @@ func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
 	var all []aclRow
 	switch kind {
 	case "tokens":
-		out, err := readTokens(c, pg)
-		if err != nil {
+		if err := eachToken(c, pg, func(t *acl.Token) { all = append(all, tokenRow(t)) }); err != nil {
 			return nil, err
-		}
-		for _, t := range out.Tokens {
-			all = append(all, tokenRow(t))
 		}
 	case "policies":
 		out, err := readLive(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()})
@@ -208,12 +204,12 @@ func accessItem(c *call, pg *page) error {
 	return nil
 }
 
-// readTokens reads all pages of the list of tokens.
-func readTokens(c *call, pg *page) (*rpc.ACLTokensReply, error) {
+// eachToken calls visit for every token. It holds only one page of the list at a time, because a client agent has little memory.
+func eachToken(c *call, pg *page, visit func(*acl.Token)) error {
 	in := rpc.ACLTokenListRequest{ReadOptions: c.options(), Paged: true}
-	out, err := readLive(c, pg, rpc.ACLTokenList, new(in))
+	first, err := readLive(c, pg, rpc.ACLTokenList, new(in))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return out, rpc.ReadMoreTokens(c.r.Context(), c.Caller, in, out)
+	return rpc.EachToken(c.r.Context(), c.Caller, in, first, visit)
 }

@@ -74,6 +74,7 @@ type verdict struct {
 // decider returns a function that evaluates p against a token's grants. The function caches
 // parsed rules across calls.
 func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
+	const maxParsed = 2048 // each identity has rules of its own
 	parsed := map[[2]string]*acl.Rules{}
 	// ask reports whether rules allow p, and whether any rule applies to p at all.
 	ask := func(rules *acl.Rules) (allowed, ruled bool) {
@@ -93,6 +94,9 @@ func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
 				rules, err := policy.Parse()
 				if err != nil {
 					return verdict{false, "the invalid policy " + policy.Name}
+				}
+				if len(parsed) == maxParsed {
+					clear(parsed)
 				}
 				parsed[key] = rules
 			}
@@ -136,8 +140,8 @@ func tester(c *call, pg *page) (err error) {
 	if d.Question, err = questionOf(c); err != nil {
 		return err
 	}
-	tokens, err := readTokens(c, pg)
-	if err != nil || !d.Question.Asked {
+	if !d.Question.Asked { // the first page shows whether the visitor may read tokens
+		_, err := readLive(c, pg, rpc.ACLTokenList, &rpc.ACLTokenListRequest{ReadOptions: c.options(), Paged: true})
 		return err
 	}
 	index, err := readGrants(c, pg)
@@ -145,13 +149,17 @@ func tester(c *call, pg *page) (err error) {
 		return err
 	}
 	decide := c.decider(d.Question.Permission)
-	for _, t := range tokens.Tokens {
+	err = eachToken(c, pg, func(t *acl.Token) {
+		d.Total++
 		if v := decide(t.Grants(index)); v.Allowed {
 			d.Rows = append(d.Rows, testerRow{tokenRow(t), v})
 		}
+	})
+	if err != nil {
+		d.Rows, d.Total = nil, 0
+		return err
 	}
 	sortRows(c, pg, d.Rows, func(r testerRow, _ string) string { return r.Title() })
-	d.Total = len(tokens.Tokens)
 	d.Rows, d.pager = paginate(c, d.Rows, itemsPerPage)
 	return nil
 }
