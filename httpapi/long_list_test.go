@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -109,6 +110,20 @@ func TestBrokenListIsNoResponse(t *testing.T) {
 		if err == nil {
 			t.Errorf("%s: a list that has broken off was read without an error", name)
 		}
+	}
+}
+
+func TestBrokenListResetsHTTP10(t *testing.T) {
+	s := newTestServer(t, &fakeCaller{answer: inParts(longChecks(), errors.New("the server is lost"))}, func(c *Config) {
+		c.Addrs = []string{"127.0.0.1:0"}
+	})
+	harness.Must(t, s.Open(t.Context()))
+	defer func() { harness.Must(t, s.Close(t.Context())) }()
+	c := harness.Good(new(net.Dialer).DialContext(t.Context(), "tcp", s.Addrs()[0].String()))(t)
+	defer c.Close()
+	harness.Good(io.WriteString(c, "GET /v1/health/state/any HTTP/1.0\r\n\r\n"))(t)
+	if got, err := io.ReadAll(c); err == nil {
+		t.Errorf("a list that has broken off ends like a whole one: %.100q", got)
 	}
 }
 

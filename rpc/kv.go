@@ -1,6 +1,9 @@
 package rpc
 
-import "consul.internal/model/kv"
+import (
+	"consul.internal/internal/fault"
+	"consul.internal/model/kv"
+)
 
 // Operations on keys.
 var (
@@ -50,7 +53,12 @@ type KeyNamesReply struct {
 type TxnRequest struct {
 	Target
 	Ops []kv.Op
+	// Room is the memory that the caller has for the keys that the transaction reads; 0 means any. A leader of 0.8.0 ignores it.
+	Room int `cbor:",omitempty"`
 }
+
+// ResultsExceedRoom is the reason for refusing a TxnRequest whose results need more than its Room. Nothing was changed.
+const ResultsExceedRoom fault.Reason = "results-exceed-room"
 
 // TxnReadRequest is a read-only transaction.
 type TxnReadRequest struct {

@@ -44,7 +44,7 @@ func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Du
 		return nil, cmp.Or(denial, err)
 	}
 	if account, size := memory.AccountOf(ctx), decodedBytes*len(last.reply); len(last.reply) >= memory.Small && !account.Afford(size) {
-		if err := account.Await(ctx, size); err != nil {
+		if err := account.Await(ctx, size, len(last.reply)); err != nil {
 			return nil, err
 		}
 	}

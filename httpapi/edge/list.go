@@ -65,25 +65,6 @@ func closing(pretty bool) string {
 	return "]"
 }
 
-// sendList sends a list with items. A long one goes out in parts, so that its JSON is never in memory as a whole.
-func (p *response) sendList(l *list) error {
-	if err := p.encodePart(l); err != nil {
-		return err
-	}
-	if l.done() {
-		p.part.WriteString(closing(p.pretty))
-		return p.sendWhole(p.part.Bytes())
-	}
-	if err := p.reserve(memory.PartsShare); err != nil {
-		return err
-	}
-	err := p.writePart(p.share.Watch)
-	if err == nil {
-		err = p.writeItems(l, p.share.Watch)
-	}
-	return p.endList(err)
-}
-
 func (p *response) encodePart(l *list) (err error) {
 	if waitErr := cpu.Run(p.ctx, memory.Small, func() { err = l.encode(&p.part, memory.Small, !p.begun, p.pretty) }); waitErr != nil {
 		return waitErr
@@ -131,9 +112,12 @@ func (p *response) writeTimed(data []byte, watch rpc.Watch) error {
 	return err
 }
 
-// endList ends a list that has begun. A list that has failed gets no end, so that no client can take it for a complete one.
-func (p *response) endList(err error) error {
-	end := []byte(closing(p.pretty))
+// endList ends a list that has begun.
+func (p *response) endList(err error) error { return p.endParts(closing(p.pretty), err) }
+
+// endParts ends a response that has begun. One that has failed gets no end, so that no client can take it for a complete one.
+func (p *response) endParts(text string, err error) error {
+	end := []byte(text)
 	if p.zip != nil {
 		_, _ = p.zip.Write(end) // a buffer takes everything
 		p.endCompressor(p.zip)
@@ -219,7 +203,7 @@ func admitList(ctx context.Context, c rpc.Caller, method string, in any, out rpc
 		return nil
 	}
 	return rpc.Reread(ctx, in, out, func(ctx context.Context, in any) error {
-		if err := account.Await(ctx, size); err != nil {
+		if err := account.Await(ctx, size, memory.UnknownLength); err != nil {
 			return err
 		}
 		return c.Call(ctx, method, in, out)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"io"
 	"net/http"
@@ -48,7 +49,7 @@ type response struct {
 
 	share *memory.Share // nil until the response turns out to be large
 
-	// The other fields are for a list that is sent in parts.
+	// The other fields are for a response that is sent in parts.
 	begun   bool
 	writing time.Duration // how long the client has taken so far
 	zip     *gzip.Writer  // compresses into zipped
@@ -98,14 +99,8 @@ func (p *response) send(v any) error {
 		}
 		return p.send(v.plain())
 	}
-	size := cpu.SizeOf(v)
-	if list, ok := asList(v); ok && size >= cpu.Long {
-		return p.sendList(list)
-	}
-	if size >= memory.Small {
-		if err := p.reserve(2 * size); err != nil { // the encoder copies its buffer
-			return err
-		}
+	if size := cpu.SizeOf(v); size >= cpu.Long {
+		return p.sendLong(v, size)
 	}
 	body, err := Encode(p.ctx, v, p.pretty)
 	if err != nil {
@@ -125,6 +120,17 @@ func Encode(ctx context.Context, v any, pretty bool) ([]byte, error) {
 	})
 }
 
+// Marshal is like json.Marshal for a value whose JSON has about size bytes. For a large value, json.Marshal allocates five times that
+// size while its buffer grows, unless its pool happens to hold a large buffer.
+func Marshal[T any](v T, size int) ([]byte, error) {
+	if size < memory.Small {
+		return json.Marshal(v)
+	}
+	b := bytes.NewBuffer(make([]byte, 0, size+size/2))
+	err := jsonv2.MarshalWrite(b, v, json.DefaultOptionsV1())
+	return bytes.Clone(b.Bytes()), err // callers keep the result, and count only its length
+}
+
 // claim returns the response's share. It starts with the memory of the call that has fetched the value, if there was one.
 func (p *response) claim() *memory.Share {
 	if p.share == nil {
@@ -133,12 +139,12 @@ func (p *response) claim() *memory.Share {
 	return p.share
 }
 
-// reserve waits for a share, unless the response has one.
-func (p *response) reserve(bytes int) error {
+// reserve waits for a share, unless the response has one. The response has about length bytes.
+func (p *response) reserve(bytes, length int) error {
 	if share := p.claim(); share.Bytes() > 0 || share.Grow(bytes) {
 		return nil
 	}
-	if err := p.share.Wait(p.ctx, bytes); err != nil {
+	if err := p.share.Wait(p.ctx, bytes, length); err != nil {
 		return memory.Busy(err)
 	}
 	return nil

@@ -65,7 +65,7 @@ func (e *EncodedResponse) JSON(ctx context.Context, share *memory.Share) ([]byte
 		v := e.value()
 		l, ok := asList(v)
 		if !ok || share == nil {
-			return json.Marshal(v)
+			return Marshal(v, e.size)
 		}
 		b := bytes.NewBuffer(make([]byte, 0, e.size))
 		for !l.done() { // the estimate may be too low

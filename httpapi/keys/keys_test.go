@@ -14,6 +14,7 @@ import (
 	"consul.internal/httpapi/edge"
 	"consul.internal/httpapi/keys"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
 )
@@ -215,7 +216,8 @@ func TestAsked(t *testing.T) {
 			ReadOptions: read, Ops: []kv.Op{{KV: &kv.KeyOp{Verb: "fly", Key: "k"}}},
 		}},
 		{"PUT", "/v1/txn", `[{"KV":{"Verb":"get","Key":"k"}},{"KV":{"Verb":"set","Key":"k","Value":"dg=="}}] and more`, &rpc.TxnRequest{
-			Ops: []kv.Op{{KV: &kv.KeyOp{Verb: kv.Get, Key: "k"}}, {KV: &kv.KeyOp{Verb: kv.Set, Key: "k", Value: []byte("v")}}},
+			Ops:  []kv.Op{{KV: &kv.KeyOp{Verb: kv.Get, Key: "k"}}, {KV: &kv.KeyOp{Verb: kv.Set, Key: "k", Value: []byte("v")}}},
+			Room: 2 * memory.Small,
 		}},
 
 		{"PUT", "/v1/event/fire/e?service=w&tag=t&node=n", "p", &rpc.EventFireRequest{Event: kv.Event{

@@ -129,7 +129,7 @@ func (s txnAPI) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 }
 
 func (s txnAPI) change(r *http.Request, ops []kv.Op) (any, error) {
-	out, err := rpc.Call(r.Context(), s.Caller, rpc.TxnApply, &rpc.TxnRequest{Target: edge.Target(r), Ops: ops})
+	out, err := s.apply(r.Context(), rpc.TxnRequest{Target: edge.Target(r), Ops: ops})
 	if err != nil {
 		return nil, edge.Remote(err)
 	}

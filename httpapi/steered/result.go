@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
 
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/roster"
@@ -66,7 +66,7 @@ type variant struct {
 
 // encode sets the body of res, and its sums.
 func encode[T any](res *result, value T) {
-	body, err := json.Marshal(value)
+	body, err := edge.Marshal(value, cpu.SizeOf(value))
 	res.body, res.err, res.content = edge.NewEncoded(body), cmp.Or(res.err, err), sha256.Sum256(body)
 	res.sum = sha256.Sum256(fmt.Appendf(nil, "%x %t %t %v", res.content, res.stale, res.filtered, res.err))
 }

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"consul.internal/internal/fault"
+	"consul.internal/internal/socket"
 )
 
 // Limits configures a Limiter. A zero field means no limit.
@@ -222,6 +223,14 @@ type Conn struct {
 
 // NetConn returns the underlying connection.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
+
+// Reset closes the connection so that the peer sees an error. It does nothing for a nil Conn.
+func (c *Conn) Reset() {
+	if c != nil {
+		socket.DiscardUnsent(c)
+		_ = c.Close() // fails only if the connection is closed
+	}
+}
 
 // ConnOf unwraps layers such as TLS and returns the underlying Conn, or nil if there is none.
 func ConnOf(c net.Conn) *Conn {

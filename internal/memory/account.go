@@ -60,15 +60,15 @@ func (a *Account) Afford(bytes int) bool {
 	return s.Bytes() > 0 || s.Grow(bytes)
 }
 
-// Await waits for a share of bytes, and keeps it. The request should hold nothing large meanwhile.
-func (a *Account) Await(ctx context.Context, bytes int) error {
+// Await is like Share.Wait, and keeps the share. The request should hold nothing large meanwhile.
+func (a *Account) Await(ctx context.Context, bytes, length int) error {
 	if a == nil {
 		return nil
 	}
 	deadline.Extend(ctx)
 	s := a.replies.Claim(a)
 	defer a.Keep(s)
-	if err := s.Wait(ctx, bytes); err != nil {
+	if err := s.Wait(ctx, bytes, length); err != nil {
 		return Busy(err)
 	}
 	return nil

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,12 @@ const (
 	stages = 5
 	// Stall is how long the holder of a share may make no progress while others wait.
 	Stall = 10 * time.Second
+	// Brief is the encoded length up to which a large reply does not queue behind longer ones. It covers the largest key.
+	Brief = 1 << 20
+	// UnknownLength is for a reply that may have any length.
+	UnknownLength = math.MaxInt
+	// briefShare is the most that a share takes beyond the budget as a brief one.
+	briefShare = 8 * Brief
 )
 
 // budget hands out shares of some memory. It refuses nothing: a request for which there is no room waits, in the order of arrival.
@@ -20,13 +27,16 @@ const (
 // with calls that wait for the other one. Each share therefore has a stage, which is the number of servers that its call has visited,
 // and a request never waits while its stage has no holder. A holder depends only on higher stages and on its reader, so some call
 // can always go on. The budget is thus exceeded by at most one share for each stage.
+//
+// Slow readers of long lists can fill a budget for minutes. Brief replies therefore count as holders of a second set of stages, so
+// that they can always go on one at a time.
 type budget struct {
 	size    int
 	largest int // the most that one share may take
 
 	mu      sync.Mutex
 	used    int
-	holders [stages]int
+	holders [2 * stages]int // by Share.place
 	waiting []*waiter
 }
 
@@ -40,7 +50,16 @@ type waiter struct {
 type Share struct {
 	budget *budget
 	stage  int
-	bytes  int // guarded by budget.mu
+	bytes  int  // guarded by budget.mu
+	brief  bool // likewise; set from a Wait until the share is empty again
+}
+
+// place returns the index of the share's holders. The caller holds budget.mu.
+func (s *Share) place() int {
+	if s.brief {
+		return stages + s.stage
+	}
+	return s.stage
 }
 
 // Largest returns the most bytes that the share may take.
@@ -82,7 +101,7 @@ func (s *Share) Grow(bytes int) bool {
 	b := s.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if others := b.holders[s.stage] - min(s.bytes, 1); others == 0 {
+	if others := b.holders[s.place()] - min(s.bytes, 1); others == 0 && (!s.brief || bytes <= briefShare) {
 		return s.growUpTo(bytes, bytes)
 	}
 	return s.growUpTo(bytes, s.within(b.size))
@@ -106,11 +125,13 @@ func (s *Share) Set(bytes int) {
 // Release empties the share.
 func (s *Share) Release() { s.Set(0) }
 
-// Wait empties the share, and waits until it can have bytes. It returns the cause of ctx if that ends first.
-func (s *Share) Wait(ctx context.Context, bytes int) error {
+// Wait empties the share, and waits until it can have bytes for a reply of about length encoded bytes. It returns the cause of ctx if
+// that ends first.
+func (s *Share) Wait(ctx context.Context, bytes, length int) error {
 	b, w := s.budget, &waiter{share: s, bytes: bytes, granted: make(chan struct{})}
 	b.mu.Lock()
 	s.resize(0)
+	s.brief = length <= Brief && bytes <= briefShare
 	b.waiting = append(b.waiting, w)
 	b.admit()
 	b.mu.Unlock()
@@ -134,8 +155,8 @@ func (s *Share) Wait(ctx context.Context, bytes int) error {
 func (s *Share) resize(bytes int) {
 	b := s.budget
 	b.used += bytes - s.bytes
-	b.holders[s.stage] += min(bytes, 1) - min(s.bytes, 1)
-	s.bytes = bytes
+	b.holders[s.place()] += min(bytes, 1) - min(s.bytes, 1)
+	s.bytes, s.brief = bytes, s.brief && bytes > 0
 }
 
 // admit grants what it can. The caller holds b.mu.
@@ -143,7 +164,7 @@ func (b *budget) admit() {
 	inOrder := true
 	b.waiting = slices.DeleteFunc(b.waiting, func(w *waiter) bool {
 		inOrder = inOrder && b.used+w.bytes <= b.size
-		if !inOrder && b.holders[w.share.stage] > 0 {
+		if !inOrder && b.holders[w.share.place()] > 0 {
 			return false
 		}
 		w.share.resize(w.bytes)

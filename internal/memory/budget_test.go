@@ -12,7 +12,7 @@ import (
 
 // waitFor starts a Wait, and returns a function that reports whether it has succeeded.
 func waitFor(t *testing.T, s *Share, bytes int) (granted func() bool) {
-	go func() { _ = s.Wait(t.Context(), bytes) }()
+	go func() { _ = s.Wait(t.Context(), bytes, UnknownLength) }()
 	synctest.Wait()
 	return func() bool {
 		synctest.Wait()
@@ -64,6 +64,28 @@ func TestEachStageCanGoOn(t *testing.T) {
 	})
 }
 
+func TestBriefRepliesPassSlowReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := NewReplies(Plan{Replies: 100, LargestReply: 100})
+		ctx := reading(t, r, 0)
+		r.Share(ctx).Set(100)
+		long, first, second := waitFor(t, r.Share(ctx), 10), r.Share(ctx), r.Share(ctx)
+		for _, s := range []*Share{first, second} {
+			go func() { _ = s.Wait(t.Context(), 10, Brief) }()
+			synctest.Wait()
+		}
+		if long() || first.Bytes() != 10 || second.Bytes() != 0 {
+			t.Errorf("a full budget gave two brief replies %d and %d bytes, want 10 and 0", first.Bytes(), second.Bytes())
+		}
+		if !first.Grow(briefShare) || first.Grow(briefShare+1) {
+			t.Errorf("a brief share has grown to %d beyond the budget, want %d", first.Bytes(), briefShare)
+		}
+		if first.Release(); long() || second.Bytes() != 10 {
+			t.Errorf("after the first brief reply, the second has %d bytes, want 10", second.Bytes())
+		}
+	})
+}
+
 func TestCanceledWaitLetsOthersPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := NewReplies(Plan{Replies: 100, LargestReply: 100})
@@ -72,7 +94,7 @@ func TestCanceledWaitLetsOthersPass(t *testing.T) {
 		brief, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		failed := make(chan error)
-		go func() { failed <- r.Share(ctx).Wait(brief, 100) }()
+		go func() { failed <- r.Share(ctx).Wait(brief, 100, UnknownLength) }()
 		synctest.Wait()
 		behind := waitFor(t, r.Share(ctx), 10)
 		if err := <-failed; !errors.Is(err, context.DeadlineExceeded) || !behind() {

@@ -48,7 +48,8 @@ type incomingMessage struct {
 	read bool // the call is a read, so its reply may wait for a turn
 
 	notice     func(grace time.Duration) // takes the notices before the reply; nil if the call expects none
-	pieces     []byte                    // what has arrived of a large message
+	pieces     [][]byte                  // what has arrived of a large message, until that is whole
+	joined     int                       // the bytes of all pieces
 	from       *Conn                     // is told of each piece; nil at a server
 	incomplete bool                      // see receiveWhole
 

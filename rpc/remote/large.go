@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"strconv"
 
 	"google.golang.org/grpc/metadata"
@@ -34,6 +35,8 @@ const (
 	headMark = 0xfc
 	// needsRoom is the reason of the refusal that makes a caller wait for a share.
 	needsRoom fault.Reason = "needs-room"
+	// needsLittleRoom takes its place for a reply of up to memory.Brief bytes.
+	needsLittleRoom fault.Reason = "needs-little-room"
 )
 
 // room is what a caller accepts.
@@ -64,9 +67,16 @@ func noteDropped(trailer metadata.MD, out any) {
 	}
 }
 
-func errNeedsRoom() error {
-	return fault.Because(needsRoom, fault.Newf(fault.Overloaded, "the reply is large, and its caller must first reserve memory for it"))
+func errNeedsRoom(length int) error {
+	reason := needsRoom
+	if length <= memory.Brief {
+		reason = needsLittleRoom
+	}
+	return fault.Because(reason, fault.Newf(fault.Overloaded, "the reply is large, and its caller must first reserve memory for it"))
 }
+
+// wasDropped reports whether err comes from errNeedsRoom.
+func wasDropped(err error) bool { return errors.Is(err, needsRoom) || errors.Is(err, needsLittleRoom) }
 
 // smallReply returns the size from which a reply is large, and the size of a part.
 func smallReply() int { return codec.Lowered(memory.Small) }

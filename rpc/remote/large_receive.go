@@ -50,11 +50,15 @@ func (r *receiver) receive(ctx context.Context, in any, attempt func(in any, has
 		has = roomLarge
 	}
 	err := attempt(in, has)
-	for r.isRead && (errors.Is(err, errOutgrown) || (mayWait && has == roomSmall && errors.Is(err, needsRoom))) {
+	length := memory.UnknownLength
+	if errors.Is(err, needsLittleRoom) {
+		length = memory.Brief
+	}
+	for r.isRead && (errors.Is(err, errOutgrown) || (mayWait && has == roomSmall && wasDropped(err))) {
 		deadline.Extend(ctx)
 		account.Release()
 		has, r.held, r.length, r.passes = roomLarge, 0, 0, false
-		if err := r.shareFor(ctx).Wait(ctx, max(r.wanted, memory.PartsShare)); err != nil {
+		if err := r.shareFor(ctx).Wait(ctx, max(r.wanted, memory.PartsShare), length); err != nil {
 			return memory.Busy(err)
 		}
 		err = rpc.Reread(ctx, in, r.out, func(ctx context.Context, in any) error {
@@ -95,9 +99,12 @@ func (r *receiver) admit(ctx context.Context, length, bytes int, isPart bool) er
 		total = bytes // the earlier parts are about to leave
 	}
 	switch {
-	case total > limit:
+	case total > limit && r.isRead:
 		return r.replies.Refuse("the reply to %s needs more than the %d MiB that this agent allows one reply: "+
 			"ask for less, or allow the agent more memory", r.method, limit>>20)
+	case total > limit:
+		return r.replies.Refuse("the servers have performed %s, but its reply needs more than the %d MiB that this agent allows one reply: "+
+			"allow the agent more memory", r.method, limit>>20)
 	case r.passes && bytes <= max(memory.PartsShare/2, share.Bytes()-memory.PartsShare), r.passed && bytes <= 2*memory.PartsShare:
 		share.Set(max(share.Bytes(), memory.PartsShare+r.held+bytes))
 	case share.Grow(need):
@@ -106,10 +113,8 @@ func (r *receiver) admit(ctx context.Context, length, bytes int, isPart bool) er
 	case r.isRead:
 		r.wanted = memory.PartsShare + min(2*total, limit)
 		return errOutgrown
-	case total <= 4*codec.MaxMessage: // the write has happened, and an error would hide that
+	default: // the write has happened, and an error would hide that
 		share.Set(need)
-	default:
-		return memory.Busy(errOutgrown)
 	}
 	return nil
 }
@@ -132,7 +137,7 @@ func (r *receiver) receiveParts(s messageStream, head *incomingMessage) error {
 	for {
 		part := &incomingMessage{call: head.call, read: head.read, notice: head.notice, from: head.from, receiver: r, isPart: true}
 		err := receiveWhole(s, part)
-		if head.err = part.err; errors.Is(err, io.EOF) && len(part.pieces) == 0 {
+		if head.err = part.err; errors.Is(err, io.EOF) && part.joined == 0 {
 			return nil
 		} else if err != nil || part.err != nil {
 			return err

@@ -50,15 +50,16 @@ func (r *replier) serve(ctx context.Context, in any) error {
 		}
 	}
 	if r.room == roomSmall && mayDrop {
-		return errNeedsRoom()
+		return errNeedsRoom(size)
 	}
 	deadline.Extend(ctx)
+	need := size
 	if l, isList := r.out.(rpc.Listing); isList && r.room == roomLarge {
-		size = rpc.ShareOf(l.List())
+		need = rpc.ShareOf(l.List())
 	}
-	if account := memory.AccountOf(ctx); !account.Afford(size) && mayDrop {
+	if account := memory.AccountOf(ctx); !account.Afford(need) && mayDrop {
 		err := rpc.Reread(ctx, in, r.out, func(ctx context.Context, in any) error {
-			if err := account.Await(ctx, size); err != nil {
+			if err := account.Await(ctx, need, size); err != nil {
 				return err
 			}
 			return r.deps.Handler.Call(ctx, r.op.Name, in, r.out)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"consul.internal/internal/socket"
 )
 
 // monitoredConn is a connection that records whether it has received data.
@@ -26,17 +28,7 @@ func (l *monitoredConn) Read(b []byte) (int, error) {
 // abandon closes the connection, and discards what it has not sent. After a normal close, the kernel would keep sending the
 // requests of the failed calls. Those requests could arrive a minute later, and overwrite what their callers have written since.
 func (l *monitoredConn) abandon() {
-	socket := l.Conn
-	for {
-		wrapper, ok := socket.(interface{ NetConn() net.Conn })
-		if !ok {
-			break
-		}
-		socket = wrapper.NetConn()
-	}
-	if tcp, ok := socket.(interface{ SetLinger(int) error }); ok { // a stream of a link has no socket of its own
-		_ = tcp.SetLinger(0) // fails only if the socket is closed
-	}
+	socket.DiscardUnsent(l.Conn)
 	_ = l.Close() // the error does not matter
 }
 

@@ -127,7 +127,7 @@ func (p signalingPool) Put(*[]byte)          { close(p) }
 // receiveWhole reads the next message of s, with all its pieces and the notices before it.
 func receiveWhole(s messageStream, into *incomingMessage) (err error) {
 	for into.incomplete = true; into.incomplete && err == nil; {
-		if err = s.RecvMsg(into); len(into.pieces) > 0 && into.from != nil {
+		if err = s.RecvMsg(into); into.joined > 0 && into.from != nil {
 			into.from.notePiece()
 		}
 	}
@@ -140,7 +140,7 @@ func (r *incomingMessage) join(data mem.BufferSlice) (_ mem.BufferSlice, whole b
 	if data.CopyTo(mark[:]); mark[0] != pieceMark && mark[0] != lastPieceMark {
 		return data, true
 	}
-	if size := len(r.pieces) + data.Len() - 1; r.receiver != nil {
+	if size := r.joined + data.Len() - 1; r.receiver != nil {
 		r.err = r.receiver.admit(r.call, size, 2*size, r.isPart) // its decoded form takes at least as much again
 	} else if size > codec.MaxMessage {
 		r.err = fmt.Errorf("it is larger than %d bytes", codec.MaxMessage)
@@ -149,11 +149,13 @@ func (r *incomingMessage) join(data mem.BufferSlice) (_ mem.BufferSlice, whole b
 		r.incomplete = false
 		return nil, false
 	}
-	at := len(r.pieces)
-	r.pieces = append(r.pieces, make([]byte, data.Len())...)
-	data.CopyTo(r.pieces[at:])
-	r.pieces = slices.Delete(r.pieces, at, at+1) // the mark
-	return mem.BufferSlice{mem.SliceBuffer(r.pieces)}, mark[0] == lastPieceMark
+	r.pieces, r.joined = append(r.pieces, data.Materialize()[1:]), r.joined+data.Len()-1
+	if mark[0] != lastPieceMark {
+		return nil, false
+	}
+	all := slices.Concat(r.pieces...) // a buffer that grew with each piece would leave four times its size as garbage
+	r.pieces = nil
+	return mem.BufferSlice{mem.SliceBuffer(all)}, true
 }
 
 // pacedServerStream is a grpc.ServerStream on a paced connection.

@@ -129,7 +129,7 @@ func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operatio
 	defer account.Close()
 	r := &replier{Server: s, stream: ss, op: op, out: op.NewOut(), room: roomOf(ctx), hush: hush}
 	err := r.serve(account, in.body)
-	if meta := rpc.MetaOf(r.out); meta != nil && errors.Is(err, needsRoom) {
+	if meta := rpc.MetaOf(r.out); meta != nil && wasDropped(err) {
 		ss.SetTrailer(metadata.Pairs(indexTrailer, strconv.FormatUint(meta.Index, 10)))
 	}
 	return err

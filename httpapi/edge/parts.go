@@ -1,0 +1,69 @@
+package edge
+
+import (
+	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
+	"io"
+	"iter"
+
+	"consul.internal/internal/cpu"
+	"consul.internal/internal/memory"
+)
+
+// sendLong sends a value whose JSON has about size bytes. That JSON goes out in parts, so that it is never in memory as a whole.
+func (p *response) sendLong(v any, size int) error {
+	var failure error
+	next, stop := iter.Pull(func(yield func(struct{}) bool) { failure = p.encodeAll(v, partWriter{p, yield}) })
+	defer stop()
+	more := true
+	encode := func() error {
+		if err := cpu.Run(p.ctx, memory.Small, func() { _, more = next() }); err != nil {
+			return err
+		}
+		return failure
+	}
+	if err := encode(); err != nil {
+		return err
+	}
+	if !more {
+		return p.sendWhole(p.part.Bytes())
+	}
+	share := memory.PartsShare
+	if _, isList := asList(v); !isList { // the reader of a list has reserved its items; see admitList
+		share += size
+	}
+	if err := p.reserve(share, size); err != nil {
+		return err
+	}
+	err := p.writePart(p.share.Watch)
+	for err == nil && more {
+		if err = encode(); err == nil {
+			err = p.writePart(p.share.Watch)
+		}
+	}
+	return p.endParts("", err)
+}
+
+// encodeAll writes what Encode would return.
+func (p *response) encodeAll(v any, w partWriter) error {
+	if !p.pretty {
+		return jsonv2.MarshalWrite(w, v, json.DefaultOptionsV1())
+	}
+	defer p.part.WriteByte('\n')
+	return jsonv2.MarshalWrite(w, v, json.DefaultOptionsV1(), jsontext.WithIndent(indent))
+}
+
+// partWriter collects the output of an encoder in the response's part, and pauses the encoder whenever that is full.
+type partWriter struct {
+	p     *response
+	pause func(struct{}) bool
+}
+
+func (w partWriter) Write(data []byte) (int, error) {
+	w.p.part.Write(data)
+	if w.p.part.Len() >= memory.Small && !w.pause(struct{}{}) {
+		return 0, io.ErrClosedPipe
+	}
+	return len(data), nil
+}
