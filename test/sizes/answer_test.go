@@ -35,6 +35,7 @@ type answer struct {
 	head     []byte
 	stderr   string
 	location string
+	cpu      time.Duration // of a command
 	err      error
 }
 
@@ -138,6 +139,9 @@ func (w *world) command(ctx context.Context, a *agent, args ...string) *answer {
 		got.status, got.err = exit.ExitCode(), nil
 	}
 	got.stderr = stderr.String()
+	if cmd.ProcessState != nil {
+		got.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	}
 	return got
 }
 

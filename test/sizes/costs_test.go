@@ -57,9 +57,8 @@ func (a *agent) heap(ctx context.Context) (allocated, collections int64) {
 	return int64(numberAfter(text, "# TotalAlloc =")), int64(numberAfter(text, "# NumGC ="))
 }
 
-// measure runs ask, and records its cost unless an earlier run of the same name has cost less. Background work and garbage
-// collections hit any request, and a collection costs in proportion to the whole heap. A repeatable request that may have been hit
-// therefore runs again.
+// measure runs ask, and adds its cost to those of the same name. Background work and garbage collections hit any request, and a
+// collection costs in proportion to the whole heap. A repeatable request that may have been hit therefore runs again.
 func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable bool, ask func() *answer) (got *answer) {
 	const window = 5 * time.Millisecond
 	ctx, timed, key := t.Context(), a == w.leader, a.name+": "+name
@@ -80,10 +79,8 @@ func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable b
 		}
 		allocatedAfter, collectionsAfter := a.heap(ctx)
 		c.Allocated, c.Collected, c.Reply = allocatedAfter-allocated, timed && collectionsAfter > collections, got.size
-		if earlier, ok := w.costs[key]; ok {
-			c = c.least(earlier)
-		}
-		w.costs[key] = c
+		w.costs[key] = append(w.costs[key], c)
+		c = least(w.costs[key])
 		aboveFloor := c.Allocated > allocatedFloor || c.CPU > cpuFloor
 		mayBeHit := c.Collected || (try == 0 && aboveFloor && !scans)
 		if !repeatable || !mayBeHit || c.Allocated > 64*mb || !w.isCompared() {
@@ -93,11 +90,11 @@ func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable b
 	return got
 }
 
-// least returns the lower figures of two runs.
-func (c cost) least(other cost) cost {
-	c.Allocated = min(c.Allocated, other.Allocated)
-	if other.CPU < c.CPU {
-		c.CPU, c.Collected = other.CPU, other.Collected
+// least returns the lowest figures of some runs.
+func least(runs []cost) cost {
+	c := slices.MinFunc(runs, func(a, b cost) int { return cmp.Compare(a.CPU, b.CPU) })
+	for _, run := range runs {
+		c.Allocated = min(c.Allocated, run.Allocated)
 	}
 	return c
 }
@@ -123,12 +120,13 @@ type growth struct {
 }
 
 // growths compares the costs of two rows, whose catalogs differ by the factor scale. It returns the worst first.
-func growths(small, large map[string]cost, scale float64) (all []growth) {
-	for name, to := range large {
-		from, ok := small[name]
-		if !ok {
+func growths(small, large map[string][]cost, scale float64) (all []growth) {
+	for name, runs := range large {
+		if len(small[name]) == 0 {
 			continue
 		}
+		// A later run may find the result in a cache, so the smaller row gets no more runs than the larger one.
+		from, to := least(small[name][:min(len(runs), len(small[name]))]), least(runs)
 		data := max(1, float64(to.Reply)/float64(max(1, from.Reply)))
 		if to.Scans {
 			data = max(data, scale)
@@ -155,7 +153,7 @@ func judgeGrowth(t *testing.T) {
 	if chosenRow(t) != top {
 		harness.RunBy(t, "test-sizes", "it compares the top row with the one below")
 	}
-	read := func(r row) (costs map[string]cost) {
+	read := func(r row) (costs map[string][]cost) {
 		text, err := os.ReadFile(costsFile(r))
 		if err != nil {
 			t.Fatalf("%v; run the row %d first", err, r.instances)
@@ -189,9 +187,19 @@ func TestGrowthIsJudged(t *testing.T) {
 		"noise":           {cost{CPU: s / 1000}, cost{CPU: s / 100}, false},
 		"collection":      {cost{CPU: s / 1000}, cost{CPU: s, Collected: true}, false},
 	} {
-		worst := growths(map[string]cost{name: c.from}, map[string]cost{name: c.to}, 10)[0]
+		worst := growths(map[string][]cost{name: {c.from}}, map[string][]cost{name: {c.to}}, 10)[0]
 		if fails := worst.factor > maxGrowth; fails != c.fails {
 			t.Errorf("%s; fails: %t, want %t", worst.text, fails, c.fails)
+		}
+	}
+	cold, cached := cost{CPU: s}, cost{CPU: s / 100}
+	for _, c := range []struct {
+		runs  []cost
+		fails bool
+	}{{[]cost{cold}, false}, {[]cost{cold, cached}, false}, {[]cost{cold, cold}, true}} {
+		worst := growths(map[string][]cost{"cached": {cold, cached}}, map[string][]cost{"cached": c.runs}, 10)[0]
+		if fails := worst.factor > maxGrowth; fails != c.fails {
+			t.Errorf("with %d runs: %s; fails: %t, want %t", len(c.runs), worst.text, fails, c.fails)
 		}
 	}
 }

@@ -21,8 +21,11 @@ func (w *world) sweepPages(t *testing.T) {
 	defer func() { w.leader.must(t, "DELETE", "/v1/drain/"+drain.id, "") }()
 
 	links := regexp.MustCompile(`href="([^"#]+)`)
-	queue, seen := []string{"/ui/dc1/services/large", "/ui/dc1/kv/large/", "/ui/dc1/search?q=svc", "/ui/"}, map[string]bool{}
-	opened := 0
+	// The first page of a kind is measured. Each row must thus begin with the same large objects.
+	queue := []string{
+		"/ui/dc1/services/large", "/ui/dc1/dns?name=large.service.consul&type=A", "/ui/dc1/kv/large/", "/ui/dc1/search?q=svc", "/ui/",
+	}
+	seen, opened := map[string]bool{}, 0
 	for ; len(queue) > 0; queue = queue[1:] {
 		page, err := url.Parse(queue[0])
 		if err != nil || !addsTo(seen, page) {
@@ -37,6 +40,7 @@ func (w *world) sweepPages(t *testing.T) {
 				t.Errorf("%s: got status %d and %d rows, but the leader has %d and %d", got.asked, got.status, rows, want.status, wanted)
 			}
 		}
+		w.judgeAtSmall(t, w.small.get(t.Context(), page.String()), want.status)
 		targets := []string{want.location}
 		for _, m := range links.FindAllStringSubmatch(want.text(), -1) {
 			targets = append(targets, html.UnescapeString(m[1]))

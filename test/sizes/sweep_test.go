@@ -53,9 +53,13 @@ func (s *sweep) ask(t *testing.T, c *sweepCase) *answer {
 // run is ask that records the cost and judges the status.
 func (s *sweep) run(t *testing.T, c *sweepCase, repeatable bool) (got *answer, ok bool) {
 	t.Helper()
-	if repeatable || s.at == s.leader {
+	switch {
+	case c.is("offline"):
+		got = s.ask(t, c)
+		s.costs["command: "+c.line] = []cost{{CPU: got.cpu, Scans: c.is("scans")}}
+	case repeatable || s.at == s.leader:
 		got = s.measure(t, s.at, c.line, c.is("scans"), repeatable, func() *answer { return s.ask(t, c) })
-	} else {
+	default:
 		got = s.ask(t, c)
 	}
 	if err := got.want(c.statuses...); err != nil {
@@ -85,14 +89,36 @@ func (w *world) judgeSurvival(t *testing.T) {
 	}
 }
 
+// refusedForMemory is a part of the error for a reply that does not fit into an agent's memory.
+const refusedForMemory = "that this agent allows one reply"
+
+// judgeAtSmall fails the test unless the small agent has survived a read, and has either answered it or named its limit.
+func (w *world) judgeAtSmall(t *testing.T, got *answer, statuses ...int) {
+	t.Helper()
+	if got.err == nil && strings.Contains(got.text()+got.stderr, refusedForMemory) {
+		t.Logf("%.200v", got)
+	} else if err := got.want(statuses...); err != nil {
+		t.Error(err)
+	}
+	before := w.small.peak
+	if w.small.judgeMemory(t); w.small.peak > max(before, w.small.memory*3/4) {
+		t.Logf("%s has raised the peak to %d MB", got.asked, w.small.peak/mb)
+	}
+	w.judgeSurvival(t)
+}
+
 // sweepReads compares the leader's answer to each read with that of the other agents.
 func (w *world) sweepReads(t *testing.T) {
 	sweeps := w.sweeps(t)
 	for _, s := range sweeps { // the first lookup of so large a service may miss its deadline, which "status" would report
 		learn(t, func() error { return s.at.resolves(t.Context(), "large.service.dc1.consul") })
 	}
+	small := &sweep{world: w, at: w.small, commands: sweeps[0].commands}
 	for _, c := range readCases(t, "reads.txt") {
 		want, leaderOK := sweeps[0].run(t, c, true)
+		if !c.is("once") {
+			w.judgeAtSmall(t, small.ask(t, c), c.statuses...)
+		}
 		for _, s := range sweeps[1:] {
 			if c.is("once") {
 				break

@@ -45,7 +45,7 @@ type world struct {
 
 	https     *tls.Config
 	publicKey string // in PEM, as the content of a JSON string
-	costs     map[string]cost
+	costs     map[string][]cost
 	smallUsed bool // the small agent has been asked for its names
 }
 
@@ -60,7 +60,7 @@ func newWorld(t *testing.T, r row) *world {
 	if interfaces := harness.Good(net.Interfaces())(t); slices.ContainsFunc(interfaces, leadsOutside) {
 		t.Fatal("the test needs a network namespace of its own; run make test-sizes")
 	}
-	w := &world{row: r, top: t, dir: t.TempDir(), costs: map[string]cost{}}
+	w := &world{row: r, top: t, dir: t.TempDir(), costs: map[string][]cost{}}
 	w.configure(t)
 	w.writeFiles(t)
 	began := time.Now()
