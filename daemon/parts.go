@@ -9,6 +9,7 @@ import (
 	"consul.internal/dnsserver"
 	"consul.internal/federation/pools"
 	"consul.internal/httpapi"
+	"consul.internal/internal/memory"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/tlsx"
 	"consul.internal/mesh/leaf"
@@ -38,6 +39,7 @@ type Parts struct {
 	HTTP    *httpapi.Server
 	Metrics *metrics.Registry
 	Lookups *usage.Table
+	Memory  *memory.Replies
 
 	Primary   func() string
 	HasLeader func() bool
@@ -67,5 +69,6 @@ func (d *Daemon) Parts() Parts {
 		TLS: d.tls, DNS: d.dns, HTTP: d.http, Metrics: d.opts.Metrics, Primary: d.primary, HasLeader: d.hasLeader(), Mirror: d.views.names,
 		Store: d.store, Operations: d.srv, Feed: d.views.feed, Paths: d.paths, FederationProblems: d.federationProblems,
 		Lookups: d.lookups, ConfirmedDrains: d.confirmedDrains, Keeper: d.keeper, Root: d.root, EnrolmentStatus: d.enrolmentStatus,
+		Memory: d.memory,
 	}
 }

@@ -22,7 +22,8 @@
 //
 // Other episodes recover servers with peers.json (recoveries.go), and some of these make a second history (rivals.go, marks.go).
 // Without such a cause, no server may refuse another one, stop or give way (stillness.go). Wrong wall clocks (clocks.go) and data
-// without a lineage (upgrades.go) try to provoke that. Lists that take all turns (turns.go) must break no promise either.
+// without a lineage (upgrades.go) try to provoke that. Lists that take all turns (turns.go) or shares of memory
+// (large_lists.go) must break no promise either.
 //
 // Four episodes change addresses and roles (G6). Servers exchange their addresses (exchanges.go). Empty servers wait beside a survivor
 // (replacements.go). A client agent restarts in another datacenter, and a server restarts as a client agent (conversions.go).

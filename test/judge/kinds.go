@@ -193,6 +193,7 @@ func stillnessKinds() []kind {
 	return []kind{
 		{clockJumps, command, 1, nil, whole((*world).jumpClock)},
 		{"lists take all turns", fault, 1, nil, (*world).listsTakeTurns},
+		{"large lists", fault, 1, nil, (*world).readLargeLists},
 		{"server upgraded", fault, 1, func(l *Layout) bool { return l.Upgraded }, func(w *world) undo { return w.upgraded(w.anyServer()) }},
 	}
 }

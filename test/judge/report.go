@@ -29,6 +29,7 @@ const (
 	G18         Promise = "G18"         // federation works on far and narrow paths
 	G19         Promise = "G19"         // a healed federation has no finding about its set-up
 	G20         Promise = "G20"         // a gossip key keeps strangers from the server port
+	G21         Promise = "G21"         // a large reply is whole or fails, and gives its memory back
 	R7          Promise = "R7"          // a confirmed drain has arrived
 	Lookups     Promise = "lookups"     // a complete report omits no lookup at a present member
 	Logins      Promise = "logins"      // a login at a provider gives one token, which has a name and an end

@@ -164,6 +164,7 @@ func (w *world) run() {
 	}
 	w.by(Leftovers, closed+2*sessionTTL+time.Second, w.noSessions)
 	w.awaitLinks()
+	w.by(G21, w.now()+patience, w.budgetsAreFree)
 	w.stopExtras()
 	stopped := w.now()
 	w.by(Leftovers, stopped+subscriberLimit, w.noStraySubscribers)
