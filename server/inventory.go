@@ -10,6 +10,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
+	"consul.internal/rpc/codec"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
 	"consul.internal/store/state"
@@ -105,7 +106,7 @@ func (r *inventoryRead) nodes(after string) (page []*catalog.Inventory, next str
 		if !r.selects(i) {
 			continue
 		}
-		if size >= inventoryPage {
+		if size >= codec.Lowered(inventoryPage) {
 			return page, page[len(page)-1].Name
 		}
 		page, size = append(page, i), size+cpu.SizeOf(i)
@@ -125,7 +126,7 @@ func (r *inventoryRead) services(after string) (page []*summary.Tally, next stri
 	slices.Sort(names)
 	size := 0
 	for _, name := range names {
-		if size >= inventoryPage {
+		if size >= codec.Lowered(inventoryPage) {
 			return page, next
 		}
 		if r.v.Turn.Rows(1) != nil {

@@ -28,7 +28,7 @@ type sweepCase struct {
 func (c *sweepCase) is(trait string) bool { return slices.Contains(c.traits, trait) }
 
 func readCases(t *testing.T, file string) (cases []*sweepCase) {
-	known := strings.Fields("- same local scans offline endless id once elects leaves")
+	known := strings.Fields("- same local scans offline whole endless id once elects leaves")
 	for _, l := range harness.Good(aclmatrix.Read("testdata/"+file, 3))(t) {
 		c := &sweepCase{line: l.Cells[0], traits: strings.Fields(l.Cells[2])}
 		for status := range strings.SplitSeq(l.Cells[1], ",") {

@@ -63,6 +63,14 @@ func chosenRow(t *testing.T) row {
 	return r
 }
 
+// smallMemory returns what the small agent may use. With divided limits, it is to the large service what 128 MB are in the top row.
+func (r row) smallMemory() int64 {
+	if *divisorFlag == 0 {
+		return clientMemory
+	}
+	return clientMemory * int64(*divisorFlag*r.large) / int64(rows()[2].large)
+}
+
 // TestRow starts two datacenters with the data of a row, and runs the parts that -run selects.
 func TestRow(t *testing.T) {
 	w := newWorld(t, chosenRow(t))

@@ -92,12 +92,25 @@ func (w *world) judgeSurvival(t *testing.T) {
 // refusedForMemory is a part of the error for a reply that does not fit into an agent's memory.
 const refusedForMemory = "that this agent allows one reply"
 
-// judgeAtSmall fails the test unless the small agent has survived a read, and has either answered it or named its limit.
+// read is run for a read. The small agent's costs are not compared, and it may refuse a case with the trait "whole".
+func (s *sweep) read(t *testing.T, c *sweepCase) (got *answer, ok bool) {
+	t.Helper()
+	if s.at != s.small {
+		return s.run(t, c, true)
+	}
+	got = s.ask(t, c)
+	statuses := c.statuses
+	if c.is("whole") && strings.Contains(got.text()+got.stderr, refusedForMemory) {
+		statuses = []int{got.status}
+	}
+	s.judgeAtSmall(t, got, statuses...)
+	return got, got.want(c.statuses...) == nil
+}
+
+// judgeAtSmall fails the test unless the small agent has survived a read, and has answered it with one of the statuses.
 func (w *world) judgeAtSmall(t *testing.T, got *answer, statuses ...int) {
 	t.Helper()
-	if got.err == nil && strings.Contains(got.text()+got.stderr, refusedForMemory) {
-		t.Logf("%.200v", got)
-	} else if err := got.want(statuses...); err != nil {
+	if err := got.want(statuses...); err != nil {
 		t.Error(err)
 	}
 	before := w.small.peak
@@ -116,14 +129,11 @@ func (w *world) sweepReads(t *testing.T) {
 	small := &sweep{world: w, at: w.small, commands: sweeps[0].commands}
 	for _, c := range readCases(t, "reads.txt") {
 		want, leaderOK := sweeps[0].run(t, c, true)
-		if !c.is("once") {
-			w.judgeAtSmall(t, small.ask(t, c), c.statuses...)
-		}
-		for _, s := range sweeps[1:] {
+		for _, s := range append(sweeps[1:], small) {
 			if c.is("once") {
 				break
 			}
-			got, ok := s.run(t, c, true)
+			got, ok := s.read(t, c)
 			if !ok || !leaderOK || !c.is("same") || (c.is("local") && s.at.dc != "dc1") {
 				continue
 			}

@@ -40,7 +40,7 @@ type world struct {
 	dir string     // the working directory of the commands
 
 	leader, follower, client *agent
-	small                    *agent // a client agent of dc1 that may use clientMemory
+	small                    *agent // a client agent of dc1 that may use smallMemory
 	remoteServer, remote     *agent // the server and the client agent of dc2
 
 	https     *tls.Config
@@ -140,7 +140,7 @@ acl {
 	w.follower = add("follower", "127.0.1.2", "dc1", tlsx.Server, w.memory, inDC1)
 	// The agents of the sweep must have the memory for the largest reply.
 	w.client = add("client", "127.0.1.3", "dc1", tlsx.Client, w.memory, inDC1)
-	w.small = add("small", "127.0.1.4", "dc1", tlsx.Client, clientMemory, inDC1)
+	w.small = add("small", "127.0.1.4", "dc1", tlsx.Client, w.smallMemory(), inDC1)
 	w.remoteServer = add("remote-server", "127.0.2.1", "dc2", tlsx.Server, w.memory, first+`retry_join_wan = ["127.0.1.1"]`)
 	w.remote = add("remote", "127.0.2.2", "dc2", tlsx.Client, w.memory, `retry_join = ["127.0.2.1"]`)
 }
