@@ -35,6 +35,12 @@ func TestTransactionWithoutRoomChangesNothing(t *testing.T) {
 		t.Fatalf("with too little memory: %d %.200q, and %d keys are left; want a refusal with the limit, and all keys", resp.StatusCode, got, left())
 	}
 
+	gets := strings.Repeat(`,{"KV":{"Verb":"get","Key":"queue/new"}}`, 100)
+	resp = do(s, "PUT", "/v1/txn", `[{"KV":{"Verb":"set","Key":"queue/new","Value":"`+strings.Repeat("A", 100_000)+`"}}`+gets+"]")
+	if resp.StatusCode == http.StatusOK || left() != keys {
+		t.Fatalf("reading a new value 100 times: status %d with %d keys; want a refusal, and no new key", resp.StatusCode, left())
+	}
+
 	s.Memory = memory.NewReplies(memory.Plan{Replies: 1 << 20, LargestReply: 32 << 20})
 	var got struct{ Results []kv.Result }
 	harness.Must(t, json.NewDecoder(do(s, "PUT", "/v1/txn", take).Body).Decode(&got))

@@ -146,9 +146,11 @@ func (s *Server) txnApply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnRepl
 		// A transaction that cannot succeed is not written to the log. Try collects all its errors.
 		return &rpc.TxnReply{Errors: s.Store.State().Keys().Try(ops, failed)}, nil
 	}
-	if need := memoryOf(v.Results(s.readsOf(ops))); in.Room > 0 && need > in.Room {
-		return nil, fault.Because(rpc.ResultsExceedRoom, fault.Newf(fault.Invalid,
-			"nothing was changed, because the results need %d bytes at the asking agent, which has reserved %d", need, in.Room))
+	if hasVerb(ops, kv.Get, kv.GetOrEmpty, kv.GetTree) {
+		_, err := cpu.Scan(ctx, 0, func(t *cpu.Turn) (struct{}, error) { return struct{}{}, s.checkResults(ctx, t, v.Filter, ops, in.Room) })
+		if err != nil {
+			return nil, err
+		}
 	}
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()
@@ -157,27 +159,6 @@ func (s *Server) txnApply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnRepl
 		return &rpc.TxnReply{Errors: failed}, nil
 	}
 	return &rpc.TxnReply{Results: v.Results(results)}, err
-}
-
-// readsOf returns the keys that a transaction would read if it changed nothing.
-func (s *Server) readsOf(ops []kv.Op) (results []kv.Result) {
-	keys := s.Store.State().Keys()
-	for _, op := range ops {
-		if op.KV != nil && (op.KV.Verb == kv.Get || op.KV.Verb == kv.GetOrEmpty || op.KV.Verb == kv.GetTree) {
-			some, _ := keys.Read([]kv.Op{op}) // an earlier operation may create a missing key
-			results = append(results, some...)
-		}
-	}
-	return results
-}
-
-// memoryOf estimates what the keys of some results take at an agent, which holds them both encoded and decoded.
-func memoryOf(results []kv.Result) (bytes int) {
-	const perKey = 512
-	for _, r := range results {
-		bytes += perKey + 2*(len(r.KV.Key)+len(r.KV.Value))
-	}
-	return bytes
 }
 
 func (s *Server) txnRead(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnReply, error) {
@@ -205,6 +186,11 @@ func (s *Server) txnRead(ctx context.Context, in *rpc.TxnReadRequest) (*rpc.TxnR
 		if len(failed) > 0 {
 			out.Errors = s.Store.State().Keys().Try(ops, failed)
 			return 0, nil
+		}
+		if hasVerb(ops, kv.GetTree) {
+			if err := s.checkResults(ctx, v.Turn, v, ops, 0); err != nil {
+				return 0, err
+			}
 		}
 		out.Results, err = s.Store.State().Keys().Read(ops)
 		out.Results = v.Results(out.Results)

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/memory"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/model/query"
@@ -133,6 +135,31 @@ func TestLargeNodesAreDeregisteredInBatches(t *testing.T) {
 		}
 		if _, ok := st.State().Node("n1"); ok {
 			t.Errorf("%d services: the node is still there", tt.services)
+		}
+	}
+}
+
+// TestTransactionCannotMultiplyKeys asks for all keys many times, with and without the right to read them.
+func TestTransactionCannotMultiplyKeys(t *testing.T) {
+	s, _ := servertest.OpenWithACLs(t, func(c *backend.Config) {})
+	var sets []kv.Op
+	for i := range 100 {
+		sets = append(sets, kv.Op{KV: &kv.KeyOp{Verb: kv.Set, Key: fmt.Sprint(i)}})
+	}
+	servertest.Do(t, s, rpc.TxnApply, &rpc.TxnRequest{Target: servertest.By(servertest.Master), Ops: sets})
+	account := memory.NewReplies(memory.Plan{LargestReply: 1 << 20}).NewAccount(t.Context(), 0)
+	defer account.Close()
+	for _, n := range []int{1, kv.MaxOps - 1} {
+		trees := slices.Repeat([]kv.Op{{KV: &kv.KeyOp{Verb: kv.GetTree}}}, n)
+		errs := map[string]error{}
+		for name, token := range map[string]string{"a read": servertest.Master, "a read without a token": ""} {
+			_, errs[name] = rpc.Call(account, s, rpc.TxnRead, &rpc.TxnReadRequest{ReadOptions: rpc.ReadOptions{Target: servertest.By(token)}, Ops: trees})
+		}
+		_, errs["a write"] = rpc.Call(account, s, rpc.TxnApply, &rpc.TxnRequest{Target: servertest.By(servertest.Master), Ops: append(trees, sets[0])})
+		for name, err := range errs {
+			if refused := errors.Is(err, fault.TooLarge); refused != (n > 1) || (err != nil && !refused) {
+				t.Errorf("%s of %d trees: %v; want a refusal only for many", name, n, err)
+			}
 		}
 	}
 }

@@ -13,6 +13,15 @@ import (
 
 // sendLong sends a value whose JSON has about size bytes. That JSON goes out in parts, so that it is never in memory as a whole.
 func (p *response) sendLong(v any, size int) error {
+	if _, isList := asList(v); !isList && size >= memory.Small {
+		held := size
+		if _, isRaw := v.(json.RawMessage); isRaw { // the encoder cannot pause within it, and the indentation doubles it
+			held = 4 * size
+		}
+		if err := p.reserve(memory.PartsShare+held, size); err != nil {
+			return err
+		}
+	}
 	var failure error
 	next, stop := iter.Pull(func(yield func(struct{}) bool) { failure = p.encodeAll(v, partWriter{p, yield}) })
 	defer stop()
@@ -29,11 +38,7 @@ func (p *response) sendLong(v any, size int) error {
 	if !more {
 		return p.sendWhole(p.part.Bytes())
 	}
-	share := memory.PartsShare
-	if _, isList := asList(v); !isList { // the reader of a list has reserved its items; see admitList
-		share += size
-	}
-	if err := p.reserve(share, size); err != nil {
+	if err := p.reserve(memory.PartsShare, size); err != nil { // the reader of a list has reserved its items; see admitList
 		return err
 	}
 	err := p.writePart(p.share.Watch)

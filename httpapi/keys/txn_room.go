@@ -20,8 +20,8 @@ func (s txnAPI) apply(ctx context.Context, in rpc.TxnRequest) (*rpc.TxnReply, er
 		case !errors.Is(err, rpc.ResultsExceedRoom):
 			return out, err
 		case in.Room >= limit:
-			return nil, replies.Refuse("nothing was changed, because the results need more than the %d MiB that this agent allows one reply: "+
-				"read less in the transaction, or allow the agent more memory", limit>>20)
+			return nil, replies.Refuse("nothing was changed, because the results need more than the %d MiB that this agent allows one reply, "+
+				"or more than a server on their way allows: read less in the transaction, or allow the agents more memory", limit>>20)
 		}
 		in.Room = min(growth*in.Room, limit)
 		if err := memory.AccountOf(ctx).Await(ctx, in.Room, in.Room/2); err != nil {

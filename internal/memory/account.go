@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -48,6 +49,14 @@ func (a *Account) ByBranch() {
 	if a != nil {
 		a.ofBranch.Store(true)
 	}
+}
+
+// Largest returns the most bytes that the request's reply may take.
+func (a *Account) Largest() int {
+	if a == nil {
+		return math.MaxInt
+	}
+	return a.replies.Share(a).Largest()
 }
 
 // Afford reports whether the request has a share, and takes one of bytes if that needs no waiting.

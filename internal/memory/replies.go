@@ -90,6 +90,9 @@ type branchKey struct{}
 // OfBranch marks the calls of ctx as going to a branch, whose replies are not trusted.
 func OfBranch(ctx context.Context) context.Context { return context.WithValue(ctx, branchKey{}, true) }
 
+// IsOfBranch reports whether ctx comes from OfBranch.
+func IsOfBranch(ctx context.Context) bool { return ctx.Value(branchKey{}) != nil }
+
 // Share returns an empty share of the budget for the work of ctx.
 func (r *Replies) Share(ctx context.Context) *Share {
 	s, a := &Share{budget: &r.ordinary}, AccountOf(ctx)
@@ -97,7 +100,7 @@ func (r *Replies) Share(ctx context.Context) *Share {
 		s.stage = a.stage
 	}
 	switch class := cpu.ClassOf(ctx); {
-	case ctx.Value(branchKey{}) != nil:
+	case IsOfBranch(ctx):
 		s.budget = &r.ofBranches
 	case a != nil && a.ofBranch.Load(): // whatever class it claims
 		s.budget = &r.toBranches

@@ -44,6 +44,9 @@ func (r *receiver) receive(ctx context.Context, in any, attempt func(in any, has
 	switch {
 	case !r.isRead:
 		has = roomLarge
+		if txn, ok := in.(*rpc.TxnRequest); ok && txn.Room > r.limit(ctx) { // the first caller knows only its own memory
+			in = &rpc.TxnRequest{Target: txn.Target, Ops: txn.Ops, Room: r.limit(ctx)}
+		}
 	case rpc.ReadOf(in).MinIndex > 0:
 		account.Release()
 	case mayWait && r.shareFor(ctx).Try(memory.PartsShare):
@@ -84,6 +87,15 @@ func (r *receiver) shareFor(ctx context.Context) *memory.Share {
 	return r.share
 }
 
+// limit returns the most memory that the reply may take. That of a write cannot wait for the budget, so a branch gets less for it.
+func (r *receiver) limit(ctx context.Context) int {
+	limit := codec.Lowered(r.replies.Share(ctx).Largest())
+	if !r.isRead && memory.IsOfBranch(ctx) {
+		return min(limit, 4*codec.MaxMessage)
+	}
+	return limit
+}
+
 // admit makes room for a message of some length, which takes bytes beyond r.held. isPart says that it can go to the outlet.
 func (r *receiver) admit(ctx context.Context, length, bytes int, isPart bool) error {
 	if r.length+length < smallReply() {
@@ -91,7 +103,7 @@ func (r *receiver) admit(ctx context.Context, length, bytes int, isPart bool) er
 	}
 	total := r.held + bytes
 	share, mayPass := r.shareFor(ctx), isPart && r.outlet != nil
-	need, limit := memory.PartsShare+total, codec.Lowered(share.Largest())
+	need, limit := memory.PartsShare+total, r.limit(ctx)
 	if mayPass && !r.passes && (total > limit || !share.Try(need)) {
 		r.passes = true
 	}

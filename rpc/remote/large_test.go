@@ -272,3 +272,18 @@ func TestBlockingQueriesOverflowToFurtherConnections(t *testing.T) {
 		}
 	})
 }
+
+func TestForwarderLowersTheRoomOfATransaction(t *testing.T) {
+	inSite(t, func(s *site) {
+		var got int
+		conn := s.serve("10.0.0.1", budgets(64), budgets(4), func(_ context.Context, _ string, in, _ any) error {
+			got = in.(*rpc.TxnRequest).Room
+			return nil
+		})
+		for room, want := range map[int]int{1 << 20: 1 << 20, 32 << 20: 4 << 20} {
+			if _, err := rpc.Call(s.Context(), conn, rpc.TxnApply, &rpc.TxnRequest{Room: room}); err != nil || got != want {
+				s.Errorf("a room of %d has arrived as %d, error %v; want %d", room, got, err, want)
+			}
+		}
+	})
+}

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"consul.internal/internal/fault"
@@ -43,11 +44,42 @@ func (r Keys) Try(ops []kv.Op, refused kv.TxnError) kv.TxnError {
 	for _, f := range refused {
 		ops[f.OpIndex] = kv.Op{}
 	}
+	for i := range ops {
+		if isTreeRead(&ops[i]) { // it cannot fail, and its results may be many
+			ops[i] = kv.Op{}
+		}
+	}
 	tx := r.s.Fork().Begin(r.s.Index() + 1)
 	defer tx.Abort()
 	_, err := Operations{tx}.Apply(ops)
 	failed, _ := errors.AsType[kv.TxnError](err)
 	return slices.SortedFunc(slices.Values(slices.Concat(refused, failed)), func(a, b kv.OpError) int { return a.OpIndex - b.OpIndex })
+}
+
+func isTreeRead(op *kv.Op) bool {
+	return op.KV != nil && op.KV.Verb == kv.GetTree && len(kv.ValidateOps([]kv.Op{*op})) == 0
+}
+
+// ReadBy performs a dry run of ops, and yields the keys in their results without collecting them. It passes over operations that fail.
+func (r Keys) ReadBy(ops []kv.Op) iter.Seq[*kv.Entry] {
+	return func(yield func(*kv.Entry) bool) {
+		tx := r.s.Fork().Begin(r.s.Index() + 1)
+		defer tx.Abort()
+		for i := range ops {
+			if isTreeRead(&ops[i]) {
+				for e := range withPrefix[*kv.Entry](tx.reader(tableKeys), tableKeys, primary, ops[i].KV.Key) {
+					if !yield(e) {
+						return
+					}
+				}
+				continue
+			}
+			results, _ := Operations{tx}.Apply(ops[i : i+1]) // the real run reports the error
+			if len(results) > 0 && results[0].KV != nil && !yield(results[0].KV) {
+				return
+			}
+		}
+	}
 }
 
 // Read executes a read-only transaction against the current state.
