@@ -9,11 +9,16 @@ import (
 
 // LongestMetaTTL returns the longest dns-ttl in the metadata of the instances.
 func LongestMetaTTL(instances []*catalog.Instance) time.Duration {
-	var longest uint32
-	for i := range instances {
-		longest = max(longest, ttlOf(instances[i:i+1], 0))
+	var longest time.Duration
+	for _, i := range instances {
+		longest = max(longest, MetaTTL(i.Service))
 	}
-	return time.Duration(longest) * time.Second
+	return longest
+}
+
+// MetaTTL returns the dns-ttl in the metadata of a service, or 0.
+func MetaTTL(s *catalog.Service) time.Duration {
+	return time.Duration(ttlOf([]*catalog.Instance{{Service: s}}, 0)) * time.Second
 }
 
 // LongestServiceTTL returns the longest TTL that service_ttl gives to a service of the change.

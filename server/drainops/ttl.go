@@ -46,8 +46,10 @@ func (s *Ops) furtherServices(c *arrival.Change) (further []string) {
 func (s *Ops) longestMetaTTL(c *arrival.Change) (longest time.Duration) {
 	st, services := s.Store.State(), slices.Clone(c.Services)
 	if c.AllServices {
-		_, all := st.Services(nil)
-		services = slices.Collect(maps.Keys(all))
+		for service := range st.EveryService() {
+			longest = max(longest, authdns.MetaTTL(service))
+		}
+		return longest
 	}
 	seen := map[string]bool{}
 	for i := 0; i < len(services); i++ {

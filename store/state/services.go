@@ -1,6 +1,7 @@
 package state
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/hashicorp/go-memdb"
@@ -77,6 +78,11 @@ func (s *State) Services(ws memdb.WatchSet) (uint64, map[string][]string) {
 		db.listed.Put(index, out)
 	}
 	return index, out
+}
+
+// EveryService yields the services of all nodes. It is much cheaper than reading their instances.
+func (s *State) EveryService() iter.Seq[*catalog.Service] {
+	return servicesOf(withPrefix[*serviceRow](s.read(nil), tableServices, primary, ""))
 }
 
 // HasService reports whether a service has an instance.

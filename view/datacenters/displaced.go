@@ -54,8 +54,8 @@ func (w *Views) held(ctx context.Context, c *arrival.Change) copies {
 		names = all.Services
 	}
 	for _, name := range names {
-		held[view.ServiceSubject(name)], _, _ = w.Service(ctx, "", name)
-		held[view.EndpointsSubject(name)], _, _ = w.Endpoints(ctx, "", name)
+		held[view.ServiceSubject(name)], _, _ = w.deps.Own.Service(ctx, "", name)
+		held[view.EndpointsSubject(name)], _, _ = w.deps.Own.Endpoints(ctx, "", name)
 	}
 	return held
 }
@@ -66,23 +66,30 @@ func exhausted(c *arrival.Change, s *view.Service, onlyPassing bool) []arrival.N
 	if s == nil || s.Rules == nil { // the drain would be among the rules
 		return nil
 	}
-	drained, kept := map[arrival.Narrowing]bool{}, map[arrival.Narrowing]bool{}
+	isHealthy := func(i *catalog.Instance) bool { return steer.HealthOf(i, onlyPassing) == steer.Healthy }
+	parts := map[arrival.Narrowing]bool{}
 	for _, i := range s.Instances {
-		parts := kept
-		switch {
-		case steer.HealthOf(i, onlyPassing) != steer.Healthy:
-			continue
-		case c.Selects(i):
-			parts = drained
-		case slices.ContainsFunc(s.Rules.Drains, func(d *catalog.Drain) bool { return d.Covers(i) }):
-			continue
-		}
-		for _, n := range arrival.NarrowingsOf(i) {
-			parts[n] = true
+		if c.Selects(i) && isHealthy(i) {
+			for _, n := range arrival.NarrowingsOf(i) {
+				parts[n] = true
+			}
 		}
 	}
-	if len(s.Rules.Subsets) > 0 {
-		delete(kept, arrival.Narrowing{})
+	whole := parts[arrival.Narrowing{}] && len(s.Rules.Subsets) > 0
+	// A server has a second to do this for all services, so it reads only as many of the remaining instances as it needs.
+	for _, i := range s.Instances {
+		if len(parts) == 0 {
+			break
+		}
+		isDrained := c.Selects(i) || slices.ContainsFunc(s.Rules.Drains, func(d *catalog.Drain) bool { return d.Covers(i) })
+		if !isDrained && isHealthy(i) {
+			for _, n := range arrival.NarrowingsOf(i) {
+				delete(parts, n)
+			}
+		}
 	}
-	return slices.DeleteFunc(slices.Collect(maps.Keys(drained)), func(n arrival.Narrowing) bool { return kept[n] })
+	if whole {
+		parts[arrival.Narrowing{}] = true
+	}
+	return slices.Collect(maps.Keys(parts))
 }
