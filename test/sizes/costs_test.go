@@ -58,14 +58,14 @@ func (a *agent) heap(ctx context.Context) (allocated, collections int64) {
 }
 
 // measure runs ask, and adds its cost to those of the same name. Background work and garbage collections hit any request, and a
-// collection costs in proportion to the whole heap. A repeatable request that may have been hit therefore runs again.
+// collection costs in proportion to the whole heap. A repeatable request above the floors therefore runs again.
 func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable bool, ask func() *answer) (got *answer) {
 	const window = 5 * time.Millisecond
 	ctx, timed, key := t.Context(), a == w.leader, a.name+": "+name
 	for try := range 3 {
 		c := cost{Scans: scans}
 		if timed {
-			settle(ctx, window, a)
+			settle(ctx, window, w.agents()...) // a busy neighbour slows down the same instructions
 		}
 		allocated, collections := a.heap(ctx)
 		before, began := a.cpu(), time.Now()
@@ -82,8 +82,8 @@ func (w *world) measure(t *testing.T, a *agent, name string, scans, repeatable b
 		w.costs[key] = append(w.costs[key], c)
 		c = least(w.costs[key])
 		aboveFloor := c.Allocated > allocatedFloor || c.CPU > cpuFloor
-		mayBeHit := c.Collected || (try == 0 && aboveFloor && !scans)
-		if !repeatable || !mayBeHit || c.Allocated > 64*mb || !w.isCompared() {
+		isWorthIt := took < 2*time.Second || (try == 0 && c.Allocated < 64*mb) // a long wait meets more background work
+		if !repeatable || !aboveFloor || !isWorthIt || !w.isCompared() || (!timed && try > 0) {
 			break
 		}
 	}

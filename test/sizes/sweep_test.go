@@ -161,6 +161,10 @@ func (w *world) sweepWrites(t *testing.T) {
 		sweeps = append(sweeps, sweeps[0])
 	}
 	for pass, s := range sweeps {
+		// A watched query costs the leader an execution for each change of its service. Each row must have the same watchers.
+		for _, a := range w.askers() {
+			learn(t, func() error { return a.resolves(t.Context(), "large.query.dc1.consul") })
+		}
 		for _, c := range cases {
 			switch {
 			case (c.is("once") || c.is("elects") || c.is("leaves")) && pass > 0:
