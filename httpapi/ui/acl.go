@@ -76,33 +76,30 @@ func accessSections() []section {
 
 func accessTitle(kind string) string { return strings.ToUpper(kind[:1]) + kind[1:] }
 
-// accessRows returns a row for each object of the given kind: "tokens", "policies" or "roles".
-func accessRows(c *call, pg *page, kind string) ([]aclRow, error) {
-	var all []aclRow
+// eachAccessRow calls visit with the row of each object of the given kind: "tokens", "policies" or "roles".
+func eachAccessRow(c *call, pg *page, kind string, visit func(aclRow)) error {
 	switch kind {
 	case "tokens":
-		if err := eachToken(c, pg, func(t *acl.Token) { all = append(all, tokenRow(t)) }); err != nil {
-			return nil, err
-		}
+		return eachToken(c, pg, func(t *acl.Token) { visit(tokenRow(t)) })
 	case "policies":
 		out, err := readLive(c, pg, rpc.ACLPolicyList, &rpc.ACLListRequest{ReadOptions: c.options()})
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, p := range out.Policies {
-			all = append(all, aclRow{ID: p.ID, Name: p.Name, Description: p.Description, Links: p.Datacenters})
+			visit(aclRow{ID: p.ID, Name: p.Name, Description: p.Description, Links: p.Datacenters})
 		}
 	case "roles":
 		out, err := readLive(c, pg, rpc.ACLRoleList, &rpc.ACLListRequest{ReadOptions: c.options()})
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, r := range out.Roles {
-			all = append(all, aclRow{ID: r.ID, Name: r.Name, Description: r.Description,
+			visit(aclRow{ID: r.ID, Name: r.Name, Description: r.Description,
 				Links: linked(r.Policies, nil, r.ServiceIdentities, r.NodeIdentities, r.TemplatedPolicies)})
 		}
 	}
-	return all, nil
+	return nil
 }
 
 // accessList loads the list of tokens, policies or roles. It never shows secrets.
@@ -118,25 +115,30 @@ func accessList(c *call, pg *page) error {
 		return tester(c, pg)
 	}
 	pg.MayWrite = c.allowed(acl.ACL, "", acl.Write)
-	all, err := accessRows(c, pg, d.Kind)
-	if err != nil {
-		return err
-	}
-	d.Total = len(all)
+	var ofMachines map[string]bool
 	if d.Kind == "tokens" && d.Search == "" {
-		accessors := machineTokens(c, pg)
-		all, d.Machines = foldMachines(c, all, func(r aclRow) bool { return accessors[r.ID] })
+		ofMachines, d.Machines.Shown = machineTokens(c, pg), c.showsMachines()
 	}
-	all = slices.DeleteFunc(all, func(r aclRow) bool {
-		return !matches(d.Search, r.ID, r.Name, r.Description) && !matches(d.Search, r.Links...)
-	})
-	sortRows(c, pg, all, func(r aclRow, column string) string {
+	rows := newFirstRows(c, pg, itemsPerPage/2, func(r aclRow, column string) string {
 		if column == "id" {
 			return r.ID
 		}
 		return r.Title()
 	})
-	d.Rows, d.pager = paginate(c, all, itemsPerPage/2)
+	err := eachAccessRow(c, pg, d.Kind, func(r aclRow) {
+		if d.Total++; ofMachines[r.ID] {
+			d.Machines.Count++
+		}
+		isFolded := ofMachines[r.ID] && !d.Machines.Shown
+		if !isFolded && (matches(d.Search, r.ID, r.Name, r.Description) || matches(d.Search, r.Links...)) {
+			rows.add(r)
+		}
+	})
+	if err != nil {
+		d.Total, d.Machines = 0, machineFold{}
+		return err
+	}
+	d.Rows, d.pager = rows.page()
 	for i := range d.Rows {
 		if r := &d.Rows[i]; len(r.Links) > tagsShown {
 			r.Links = append(slices.Clone(r.Links[:tagsShown]), "…")

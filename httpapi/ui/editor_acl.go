@@ -192,7 +192,8 @@ func linkField(c *call, kind string, links []acl.Link) field {
 	}
 	slices.Sort(names)
 	f := field{Name: kind, Label: accessTitle(kind), Hint: "names, separated by commas", Value: strings.Join(names, ", ")}
-	all, err := accessRows(c, new(page), kind)
+	var all []aclRow
+	err := eachAccessRow(c, new(page), kind, func(r aclRow) { all = append(all, r) })
 	for _, row := range all {
 		names = append(names, row.Name)
 	}

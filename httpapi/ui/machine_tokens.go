@@ -14,10 +14,12 @@ type machineFold struct {
 	Shown bool // the reader has asked for the rows
 }
 
+func (c *call) showsMachines() bool { return c.q.Get("machines") == "show" }
+
 // foldMachines removes the rows that match, unless the URL asks for them.
 func foldMachines[T any](c *call, rows []T, match func(T) bool) ([]T, machineFold) {
 	others := slices.DeleteFunc(slices.Clone(rows), match)
-	fold := machineFold{Count: len(rows) - len(others), Shown: c.q.Get("machines") == "show"}
+	fold := machineFold{Count: len(rows) - len(others), Shown: c.showsMachines()}
 	if fold.Shown {
 		return rows, fold
 	}

@@ -204,13 +204,15 @@ func (c *call) findSessions(q string) (hitGroup, error) {
 }
 
 func (c *call) findAccess(kind, q string) (hitGroup, error) {
-	rows, err := accessRows(c, new(page), kind)
 	g := hitGroup{Title: accessTitle(kind), Link: listLink(c.link(c.dc, "acls", kind), q)}
-	for _, r := range rows {
-		if matches(q, r.Name, r.Description) || strings.HasPrefix(r.ID, q) {
+	err := eachAccessRow(c, new(page), kind, func(r aclRow) {
+		if !matches(q, r.Name, r.Description) && !strings.HasPrefix(r.ID, q) {
+			return
+		}
+		if g.Matches++; len(g.Hits) < hitsPerKind {
 			g.Hits = append(g.Hits, hit{Name: r.Title(), Link: c.link(c.dc, "acls", kind, r.ID)})
 		}
-	}
+	})
 	return g, err
 }
 

@@ -149,18 +149,18 @@ func tester(c *call, pg *page) (err error) {
 		return err
 	}
 	decide := c.decider(d.Question.Permission)
+	rows := newFirstRows(c, pg, itemsPerPage, func(r testerRow, _ string) string { return r.Title() })
 	err = eachToken(c, pg, func(t *acl.Token) {
 		d.Total++
 		if v := decide(t.Grants(index)); v.Allowed {
-			d.Rows = append(d.Rows, testerRow{tokenRow(t), v})
+			rows.add(testerRow{tokenRow(t), v})
 		}
 	})
 	if err != nil {
-		d.Rows, d.Total = nil, 0
+		d.Total = 0
 		return err
 	}
-	sortRows(c, pg, d.Rows, func(r testerRow, _ string) string { return r.Title() })
-	d.Rows, d.pager = paginate(c, d.Rows, itemsPerPage)
+	d.Rows, d.pager = rows.page()
 	return nil
 }
 
