@@ -90,7 +90,7 @@ func idleTraffic(t *testing.T, title string, l layout, binary string, path rig.P
 		e.startServers()
 		e.furnish()
 		pause(e.ctx, 40*time.Second) // until the gossip and the connections of the start have ended
-		minutes := rounds(2, 5) // single minutes of one release differ by more than a tenth
+		minutes := rounds(2, 5)      // single minutes of one release differ by more than a tenth
 		to0, from0 := e.carried()
 		pause(e.ctx, time.Duration(minutes)*time.Minute)
 		to, from := e.carried()
