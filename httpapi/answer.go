@@ -29,7 +29,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 			zap.String("from", r.RemoteAddr), zap.String("error", audit.Text(r.URL.Path, text)))
 	}
 	if errors.Is(err, edge.ErrBrokenOff) {
-		if !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no chunks, so an orderly close would end the body
+		if !r.ProtoAtLeast(1, 1) { // HTTP/1.0 has no chunks, so the orderly end of TLS would end the body
 			connOf(r).Reset()
 		}
 		panic(http.ErrAbortHandler) // see recoverPanic

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 
+	"consul.internal/httpapi/edge"
 	"consul.internal/internal/connlimit"
 	"consul.internal/rpc"
 )
@@ -19,7 +20,7 @@ func (s *Server) withConn(ctx context.Context, c net.Conn) context.Context {
 	if at, ok := c.RemoteAddr().(*net.TCPAddr); ok {
 		ctx = rpc.WithSource(ctx, at.AddrPort().Addr().Unmap())
 	}
-	ctx, k := s.conns.add(ctx, c)
+	ctx, k := s.conns.add(edge.WithConn(ctx, c), c)
 	return context.WithValue(ctx, connKey{}, k)
 }
 

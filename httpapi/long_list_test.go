@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/memory"
@@ -113,17 +114,36 @@ func TestBrokenListIsNoResponse(t *testing.T) {
 	}
 }
 
-func TestBrokenListResetsHTTP10(t *testing.T) {
-	s := newTestServer(t, &fakeCaller{answer: inParts(longChecks(), errors.New("the server is lost"))}, func(c *Config) {
-		c.Addrs = []string{"127.0.0.1:0"}
-	})
-	harness.Must(t, s.Open(t.Context()))
-	defer func() { harness.Must(t, s.Close(t.Context())) }()
-	c := harness.Good(new(net.Dialer).DialContext(t.Context(), "tcp", s.Addrs()[0].String()))(t)
-	defer c.Close()
-	harness.Good(io.WriteString(c, "GET /v1/health/state/any HTTP/1.0\r\n\r\n"))(t)
-	if got, err := io.ReadAll(c); err == nil {
-		t.Errorf("a list that has broken off ends like a whole one: %.100q", got)
+func TestOnlyAWholeListEndsHTTP10(t *testing.T) {
+	for name, c := range map[string]struct {
+		copies int // of the checks
+		ending error
+		stalls bool // the client reads only when the write has timed out
+	}{
+		"whole":          {copies: 1},
+		"lost server":    {copies: 1, ending: errors.New("the server is lost")},
+		"stalled reader": {copies: 100, stalls: true},
+	} {
+		answer, ended := inParts(slices.Repeat(longChecks(), c.copies), c.ending), make(chan struct{})
+		s := newTestServer(t, &fakeCaller{answer: func(ctx context.Context, method string, in, out any) error {
+			defer close(ended)
+			return answer(ctx, method, in, out)
+		}}, func(cfg *Config) {
+			if cfg.Addrs = []string{"127.0.0.1:0"}; c.stalls {
+				cfg.WriteTimeout = 200 * time.Millisecond
+			}
+		})
+		harness.Must(t, s.Open(t.Context()))
+		conn := harness.Good(new(net.Dialer).DialContext(t.Context(), "tcp", s.Addrs()[0].String()))(t)
+		harness.Good(io.WriteString(conn, "GET /v1/health/state/any HTTP/1.0\r\n\r\n"))(t)
+		if c.stalls {
+			<-ended
+		}
+		got, err := io.ReadAll(conn)
+		if whole := c.ending == nil && !c.stalls; (err == nil) != whole || (whole && !bytes.HasSuffix(got, []byte("}]"))) {
+			t.Errorf("%s: got %d bytes and the error %v; want an orderly end only for a whole list", name, len(got), err)
+		}
+		harness.Must(t, conn.Close(), s.Close(t.Context()))
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/cpu"
 	"consul.internal/internal/memory"
+	"consul.internal/internal/socket"
 	"consul.internal/rpc"
 )
 
@@ -85,6 +86,7 @@ func (p *response) writeItems(l *list, watch rpc.Watch) (err error) {
 func (p *response) writePart(watch rpc.Watch) error {
 	if !p.begun {
 		p.begun = true
+		socket.DiscardUnsent(p.unframed)
 		p.writeHeader(p.mayZip)
 		if p.mayZip {
 			p.zip = p.compressor(&p.zipped)
@@ -126,6 +128,11 @@ func (p *response) endParts(text string, err error) error {
 	if err == nil {
 		LimitWriting(p.w)
 		err = p.write(end, nil)
+	}
+	if err == nil && p.unframed != nil {
+		if err = http.NewResponseController(p.w).Flush(); err == nil {
+			socket.KeepUnsent(p.unframed)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrBrokenOff, err)

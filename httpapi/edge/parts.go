@@ -1,11 +1,14 @@
 package edge
 
 import (
+	"context"
 	"encoding/json"
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"io"
 	"iter"
+	"net"
+	"net/http"
 
 	"consul.internal/internal/cpu"
 	"consul.internal/internal/memory"
@@ -71,4 +74,21 @@ func (w partWriter) Write(data []byte) (int, error) {
 		return 0, io.ErrClosedPipe
 	}
 	return len(data), nil
+}
+
+type connKey struct{}
+
+// WithConn returns the context for the requests of a connection.
+func WithConn(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, c)
+}
+
+// unframedConn returns the connection of r if its end also ends a body in parts, because HTTP/1.0 has no chunks. It returns nil otherwise.
+// Until such a body is whole, every close must be a reset. That includes the close with which net/http follows a failed write.
+func unframedConn(r *http.Request) net.Conn {
+	if r.ProtoAtLeast(1, 1) {
+		return nil
+	}
+	c, _ := r.Context().Value(connKey{}).(net.Conn)
+	return c
 }

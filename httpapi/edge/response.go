@@ -7,6 +7,7 @@ import (
 	jsonv2 "encoding/json/v2"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strconv"
@@ -50,10 +51,11 @@ type response struct {
 	share *memory.Share // nil until the response turns out to be large
 
 	// The other fields are for a response that is sent in parts.
-	begun   bool
-	writing time.Duration // how long the client has taken so far
-	zip     *gzip.Writer  // compresses into zipped
-	part    bytes.Buffer
+	begun    bool
+	unframed net.Conn      // see unframedConn
+	writing  time.Duration // how long the client has taken so far
+	zip      *gzip.Writer  // compresses into zipped
+	part     bytes.Buffer
 	// zipped holds what zip has produced since the last write.
 	zipped bytes.Buffer
 }
@@ -64,7 +66,7 @@ func (b *Base) newResponse(w http.ResponseWriter, r *http.Request, status int) *
 	}
 	return &response{
 		Base: b, w: w, ctx: r.Context(), status: status, pretty: Has(r, "pretty"),
-		mayZip: strings.Contains(r.Header.Get("Accept-Encoding"), "gzip"),
+		mayZip: strings.Contains(r.Header.Get("Accept-Encoding"), "gzip"), unframed: unframedConn(r),
 	}
 }
 
