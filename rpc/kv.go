@@ -55,6 +55,8 @@ type TxnRequest struct {
 	Ops []kv.Op
 	// Room is the memory that the caller has for the keys that the transaction reads; 0 means any. A leader of 0.8.0 ignores it.
 	Room int `cbor:",omitempty"`
+	// MaxReply is the longest encoded reply that all agents on the way accept; 0 means any. Delete this when 0.8.0 is no longer supported.
+	MaxReply int `cbor:",omitempty"`
 }
 
 // ResultsExceedRoom is the reason for refusing a TxnRequest whose results need more than its Room. Nothing was changed.

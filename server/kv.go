@@ -146,11 +146,8 @@ func (s *Server) txnApply(ctx context.Context, in *rpc.TxnRequest) (*rpc.TxnRepl
 		// A transaction that cannot succeed is not written to the log. Try collects all its errors.
 		return &rpc.TxnReply{Errors: s.Store.State().Keys().Try(ops, failed)}, nil
 	}
-	if hasVerb(ops, kv.Get, kv.GetOrEmpty, kv.GetTree) {
-		_, err := cpu.Scan(ctx, 0, func(t *cpu.Turn) (struct{}, error) { return struct{}{}, s.checkResults(ctx, t, v.Filter, ops, in.Room) })
-		if err != nil {
-			return nil, err
-		}
+	if err := s.checkReadsOfWrite(ctx, v.Filter, in, ops); err != nil {
+		return nil, err
 	}
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()

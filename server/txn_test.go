@@ -163,3 +163,16 @@ func TestTransactionCannotMultiplyKeys(t *testing.T) {
 		}
 	}
 }
+
+// TestTransactionBeyondAnOldCallerChangesNothing goes with rpc.TxnRequest.MaxReply.
+func TestTransactionBeyondAnOldCallerChangesNothing(t *testing.T) {
+	s, st := servertest.Open(t, true, 20*time.Second)
+	servertest.Do(t, s, rpc.KeyApply, &rpc.KeyApplyRequest{KeyOp: kv.KeyOp{Verb: kv.Set, Key: "queue/1", Value: make([]byte, 5000)}})
+	take := []kv.Op{{KV: &kv.KeyOp{Verb: kv.GetTree, Key: "queue/"}}, {KV: &kv.KeyOp{Verb: kv.DeleteTree, Key: "queue/"}}}
+	for _, c := range []struct{ most, left int }{{5000, 1}, {5200, 0}} {
+		_, err := rpc.Call(t.Context(), s, rpc.TxnApply, &rpc.TxnRequest{Ops: take, MaxReply: c.most})
+		if left := st.State().Keys().Count(); left != c.left || errors.Is(err, fault.TooLarge) != (c.left > 0) {
+			t.Errorf("taking 5,000 bytes with a limit of %d: %v, and %d keys are left; want %d", c.most, err, left, c.left)
+		}
+	}
+}

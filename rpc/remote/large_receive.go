@@ -45,7 +45,9 @@ func (r *receiver) receive(ctx context.Context, in any, attempt func(in any, has
 	case !r.isRead:
 		has = roomLarge
 		if txn, ok := in.(*rpc.TxnRequest); ok && txn.Room > r.limit(ctx) { // the first caller knows only its own memory
-			in = &rpc.TxnRequest{Target: txn.Target, Ops: txn.Ops, Room: r.limit(ctx)}
+			lowered := *txn
+			lowered.Room = r.limit(ctx)
+			in = &lowered
 		}
 	case rpc.ReadOf(in).MinIndex > 0:
 		account.Release()

@@ -33,6 +33,7 @@ func (r *replier) serve(ctx context.Context, in any) error {
 	if _, isList := r.out.(rpc.Listing); isList && mayDrop && r.room != roomUnknown {
 		ctx = r.withOutlet(ctx)
 	}
+	r.limitForOldCaller(in)
 	if err := r.deps.Handler.Call(ctx, r.op.Name, in, r.out); err != nil || r.begun {
 		return err
 	}
@@ -69,6 +70,13 @@ func (r *replier) serve(ctx context.Context, in any) error {
 		}
 	}
 	return r.sendLarge(ctx)
+}
+
+// limitForOldCaller tells the leader what a caller without pieces accepts. Delete this when 0.8.0 is no longer supported.
+func (r *replier) limitForOldCaller(in any) {
+	if txn, ok := in.(*rpc.TxnRequest); ok && r.room == roomUnknown {
+		txn.MaxReply = codec.MaxMessage
+	}
 }
 
 // withOutlet lets a forwarded call send on its parts as they arrive.
