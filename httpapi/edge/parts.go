@@ -25,6 +25,7 @@ func (p *response) sendLong(v any, size int) error {
 			return err
 		}
 	}
+	cpu.Expect(p.ctx, size)
 	var failure error
 	next, stop := iter.Pull(func(yield func(struct{}) bool) { failure = p.encodeAll(v, partWriter{p, yield}) })
 	defer stop()

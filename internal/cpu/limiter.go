@@ -124,7 +124,11 @@ func (l *Limiter) enqueue(r *request, c Class, size int64) *waiter {
 	defer l.mu.Unlock()
 	q := &l.queues[c]
 	place := q.clock + size
-	if kept := r.place.Load(); kept != 0 {
+	if due := r.due.Load(); due != 0 {
+		if place = due; r.begun.Swap(true) {
+			place-- // ahead of the requests that arrived with it
+		}
+	} else if kept := r.place.Load(); kept != 0 {
 		place = min(place, kept-1) // ahead of the requests that arrived with it
 	}
 	r.place.Store(place)

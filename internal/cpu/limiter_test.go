@@ -299,3 +299,27 @@ func TestDelay(t *testing.T) {
 		want("much later", 0, 0)
 	})
 }
+
+func TestExpectedWorkKeepsItsPlace(t *testing.T) {
+	withBench(t, 1, func(b *bench) {
+		b.ask(Read, Long, "blocker")
+		for _, name := range []string{"first", "second", "third"} {
+			b.wg.Go(func() {
+				ctx := b.Admit(b.t.Context(), Read)
+				Expect(ctx, 100*Long)
+				for part := range 2 {
+					if err := Run(ctx, Long, b.work(fmt.Sprint(name, part))); err != nil {
+						b.t.Errorf("Run(%s) = %v", name, err)
+					}
+					Pace(ctx)
+				}
+			})
+			synctest.Wait()
+		}
+		b.ask(Read, 2*Long, "short")
+		// The second request takes the turn while the first one writes its part.
+		if got, want := b.drain(), "blocker short first0 second0 first1 second1 third0 third1"; got != want {
+			b.t.Errorf("the work has started in the order %q, want %q", got, want)
+		}
+	})
+}

@@ -22,6 +22,8 @@ type request struct {
 	limiter *Limiter // nil after Exempt
 	class   atomic.Uint32
 	place   atomic.Int64 // in the queue of its class; 0 before its first turn
+	due     atomic.Int64 // the place of all further turns; 0 before Expect
+	begun   atomic.Bool  // one of these turns has been asked for
 }
 
 type requestKey struct{}
@@ -103,6 +105,17 @@ func Compute[T any](ctx context.Context, size int, work func() (T, error)) (resu
 		return result, waitErr
 	}
 	return result, err
+}
+
+// Expect announces work of size bytes that the request will do in many short turns. These turns all get the place that one long turn
+// would get. Otherwise a crowd of such requests would advance in step, end late together, and all hold their buffers meanwhile.
+func Expect(ctx context.Context, size int) {
+	if r := requestOf(ctx); r != nil {
+		l := r.limiter
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		r.due.Store(l.queues[r.class.Load()].clock + int64(size))
+	}
 }
 
 // Pace passes the Turnstile of the request's class. Call it where many requests can wake at once. The request's next turn gets a

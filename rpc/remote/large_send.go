@@ -105,6 +105,7 @@ func (r *replier) sendLarge(ctx context.Context) error {
 	share := r.deps.Memory.Claim(ctx)
 	defer share.Release()
 	if _, isList := r.out.(rpc.Listing); isList && r.room == roomLarge {
+		cpu.Expect(ctx, cpu.SizeOf(r.out))
 		return r.sendItems(ctx, share.Watch)
 	}
 	encoded, err := r.encode(ctx, cpu.SizeOf(r.out), r.out)
@@ -158,7 +159,7 @@ func (r *replier) sendItems(ctx context.Context, watch rpc.Watch) error {
 		}
 	}
 	for next := 0; next < items.Len(); {
-		cpu.Pace(ctx) // each part takes a new place in the queue, so that short lists get their turns
+		cpu.Pace(ctx) // short lists get their turns between the parts
 		part, err := cpu.Compute(ctx, smallReply(), func() (part []byte, err error) {
 			part, next, err = r.codec.EncodeItems(items, next, smallReply())
 			return part, errEncoding(err)
