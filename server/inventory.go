@@ -30,6 +30,8 @@ func (s *Server) catalogInventory(ctx context.Context, in *rpc.NodeRequest) (*rp
 	switch {
 	case in.Node != "":
 		rows = func(r state.Rows) int { return r.Node(in.Node) }
+	case in.Page != nil && in.Page.Services:
+		rows = func(state.Rows) int { return 0 } // the turn begins only after State.Summary, which waits for other readers
 	case in.Page != nil:
 		rows = func(r state.Rows) int { return min(r.Catalog(), inventoryPage/cpu.Record) }
 	}
@@ -116,6 +118,7 @@ func (r *inventoryRead) nodes(after string) (page []*catalog.Inventory, next str
 
 // services is like nodes for the tallies of services.
 func (r *inventoryRead) services(after string) (page []*summary.Tally, next string) {
+	joined := r.state.Summary() // it joins only the services that have changed
 	_, all := r.state.Services(nil)
 	var names []string
 	for name := range all {
@@ -129,19 +132,20 @@ func (r *inventoryRead) services(after string) (page []*summary.Tally, next stri
 		if size >= codec.Lowered(inventoryPage) {
 			return page, next
 		}
-		if r.v.Turn.Rows(1) != nil {
+		instances := joined.InstancesOf(name)
+		if r.v.Turn.Rows(1+len(instances)) != nil {
 			break
 		}
-		for _, t := range summary.Tallies(r.instances(name, false), r.instances(name, true)) {
+		_, endpoints := r.state.CatalogService(nil, name, true)
+		for _, t := range summary.Tallies(r.instances(instances), r.instances(endpoints)) {
 			page, size, next = append(page, t), size+cpu.SizeOf(t), name
 		}
 	}
 	return page, ""
 }
 
-// instances returns the selected instances of a service, or its endpoints in the mesh.
-func (r *inventoryRead) instances(service string, connect bool) []*catalog.Instance {
-	_, all := r.state.ServiceInstances(nil, service, connect)
+// instances returns those instances that the request selects.
+func (r *inventoryRead) instances(all []*catalog.Instance) []*catalog.Instance {
 	return backend.Keep(authz.Readable(r.v, all, r.v.Instance), func(i *catalog.Instance) bool { return r.selectsNode(i.Node) })
 }
 

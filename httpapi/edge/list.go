@@ -140,6 +140,9 @@ func (p *response) endParts(text string, err error) error {
 	return nil
 }
 
+// pagesInARow is the number of pages that share a place in the queue for turns. The length of the whole list is not known.
+const pagesInARow = 16
+
 // SendPages sends the items of first and of the pages that next returns as one array. next returns io.EOF after the last page.
 func SendPages[T any](w http.ResponseWriter, r *http.Request, b *Base, first []T, next func() ([]T, error)) (any, error) {
 	p := b.newResponse(w, r, http.StatusOK)
@@ -149,7 +152,10 @@ func SendPages[T any](w http.ResponseWriter, r *http.Request, b *Base, first []T
 		return p.writeItems(&list{items: reflect.ValueOf(page)}, share.Watch)
 	}
 	var err error
-	for page := first; err == nil; {
+	for page, pages := first, 0; err == nil; pages++ {
+		if pages%pagesInARow == 0 {
+			cpu.Expect(p.ctx, pagesInARow*cpu.SizeOf(page))
+		}
 		if err = send(page); err == nil {
 			page, err = next()
 		}

@@ -74,6 +74,15 @@ func (t *Tally) add(i *catalog.Instance) {
 	}
 }
 
+// InstancesOf returns the instances of a service. Callers must not modify them.
+func (c Catalog) InstancesOf(service string) []*catalog.Instance {
+	at, found := slices.BinarySearchFunc(c.Services, service, func(it *Item, name string) int { return catalog.CompareFold(it.Name, name) })
+	if !found {
+		return nil
+	}
+	return c.Services[at].instances
+}
+
 // Tallies returns the tallies of all services. Delete this when 0.8.0 is no longer supported.
 func (c Catalog) Tallies() []*Tally {
 	var all []*catalog.Instance
