@@ -149,6 +149,7 @@ func (r *receiver) decode(ctx context.Context, c grpcCodec, data []byte, into an
 func (r *receiver) receiveParts(s messageStream, head *incomingMessage) error {
 	list := r.out.(rpc.Listing).List()
 	for {
+		memory.AwaitCollector()
 		part := &incomingMessage{call: head.call, read: head.read, notice: head.notice, from: head.from, receiver: r, isPart: true}
 		err := receiveWhole(s, part)
 		if head.err = part.err; errors.Is(err, io.EOF) && part.joined == 0 {
