@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"consul.internal/acl"
+	"consul.internal/internal/memory"
 	"consul.internal/rpc"
 )
 
@@ -213,5 +214,12 @@ func eachToken(c *call, pg *page, visit func(*acl.Token)) error {
 	if err != nil {
 		return err
 	}
-	return rpc.EachToken(c.r.Context(), c.Caller, in, first, visit)
+	const batch = 64
+	visited := 0
+	return rpc.EachToken(c.r.Context(), c.Caller, in, first, func(t *acl.Token) {
+		if visited++; visited%batch == 0 {
+			memory.AwaitCollector()
+		}
+		visit(t)
+	})
 }

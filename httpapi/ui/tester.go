@@ -74,7 +74,6 @@ type verdict struct {
 // decider returns a function that evaluates p against a token's grants. The function caches
 // parsed rules across calls.
 func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
-	const maxParsed = 2048 // each identity has rules of its own
 	parsed := map[[2]string]*acl.Rules{}
 	// ask reports whether rules allow p, and whether any rule applies to p at all.
 	ask := func(rules *acl.Rules) (allowed, ruled bool) {
@@ -90,18 +89,18 @@ func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
 				continue
 			}
 			key := [2]string{policy.ID, policy.Rules} // include the ID, because a built-in policy's ID can add implicit rules
-			if parsed[key] == nil {
-				rules, err := policy.Parse()
-				if err != nil {
+			rules := parsed[key]
+			if rules == nil {
+				var err error
+				if rules, err = policy.Parse(); err != nil {
 					return verdict{false, "the invalid policy " + policy.Name}
 				}
-				if len(parsed) == maxParsed {
-					clear(parsed)
+				if !isSynthetic(policy) { // each identity has rules of its own, which would fill the memory
+					parsed[key] = rules
 				}
-				parsed[key] = rules
 			}
-			all = append(all, parsed[key])
-			if allowed, ruled := ask(parsed[key]); ruled {
+			all = append(all, rules)
+			if allowed, ruled := ask(rules); ruled {
 				by[allowed] = append(by[allowed], policyTitle(policy))
 			}
 		}
@@ -112,10 +111,12 @@ func (c *call) decider(p acl.Permission) func(acl.Grants) verdict {
 	}
 }
 
+func isSynthetic(p *acl.Policy) bool { return strings.HasPrefix(p.Name, "synthetic-policy-") }
+
 // policyTitle returns a display name for p, which may be a synthetic policy generated for an
 // identity or a template.
 func policyTitle(p *acl.Policy) string {
-	if strings.HasPrefix(p.Name, "synthetic-policy-") {
+	if isSynthetic(p) {
 		return "an identity or template"
 	}
 	return "policy " + p.Name

@@ -7,8 +7,8 @@ import (
 
 // AwaitCollector waits for a garbage collection if the process is above Go's memory limit, and a collection would help.
 //
-// That limit is soft: the runtime gives the collector at most half of the CPU, and then lets the heap grow. An agent that passes on long
-// lists makes garbage faster than that, so it calls AwaitCollector between two parts.
+// That limit is soft: the runtime gives the collector at most half of the CPU, and then lets the heap grow. Work on a long list makes
+// garbage faster than that, so it calls AwaitCollector between two parts.
 func AwaitCollector() {
 	samples := []metrics.Sample{
 		{Name: "/gc/gomemlimit:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"},
