@@ -125,6 +125,53 @@ func TestTransferLeavesRoom(t *testing.T) {
 	}
 }
 
+// TestRateRecoversOnALongerRoute compares a busy connection whose route has grown with a new connection on that route.
+func TestRateRecoversOnALongerRoute(t *testing.T) {
+	for _, far := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			const rate, seen = 20_000_000, 5 * time.Second
+			transfers := func(transfer func([]byte), d time.Duration) (n int) {
+				for began := time.Now(); time.Since(began) < d; n++ {
+					transfer(make([]byte, 256<<10))
+				}
+				return n
+			}
+			p := newPath(t, 10*time.Millisecond, rate)
+			busy := p.connectPaced()
+			transfers(busy, time.Second)
+			p.shape(far, rate)
+			transfers(busy, 10*time.Second)
+			got, fresh := transfers(busy, seen), p.connectPaced()
+			transfers(fresh, seen)
+			if want := transfers(fresh, seen); got < want*3/4 {
+				t.Errorf("10 s after the round trip has grown to %v, %d transfers take %v; a new connection makes %d", far, got, seen, want)
+			}
+		})
+	}
+}
+
+// TestSendersKeepTheQueueShort checks that the base RTTs stay still on a narrow line, where all echoes are late.
+func TestSendersKeepTheQueueShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip, senders = 60 * time.Millisecond, 3
+		p := newPath(t, roundTrip, 512_000)
+		sender, receiver := p.connect()
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for range senders {
+			transfer := p.connectPaced()
+			wg.Go(func() { transfer(make([]byte, 2<<20)) })
+		}
+		for began, beat := time.Now(), []byte{0}; time.Since(began) < time.Minute; {
+			sent := time.Now()
+			_, _ = sender.Write(beat)
+			if _, err := receiver.Read(beat); err != nil || time.Since(sent) > 1200*time.Millisecond {
+				t.Fatalf("%v into the transfers, a heartbeat took %v, with the error %v", sent.Sub(began), time.Since(sent), err)
+			}
+		}
+	})
+}
+
 // TestPeerWithoutEchoes checks that a peer which reads but never echoes cannot make the list of marks grow without bound.
 func TestPeerWithoutEchoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -21,6 +21,8 @@ const (
 	// unusedFor is how long a window keeps its size without being used. The path may have changed since, as when a backup line has
 	// taken over. TCP forgets its window for the same reason (RFC 2861).
 	unusedFor = time.Second
+	// lateFor is how long the smallest window may meet late echoes before the base RTT expires.
+	lateFor = 2 * time.Second
 )
 
 // Window limits the bytes in flight on a connection. The sender writes a mark every so many bytes, and measures the queueing delay
@@ -30,8 +32,37 @@ type Window struct {
 	flying   int // bytes in flight: sent, and not yet acknowledged by an echo
 	unmarked int // bytes sent since the last mark
 	marks    []mark
-	fastest  time.Duration // the shortest round trip
-	used     time.Time     // when half of the window was last in flight, or it began anew
+	fastest  time.Duration // the base RTT: the shortest round trip, until it expires
+	late     lateEchoes
+	used     time.Time // when half of the window was last in flight, or it began anew
+}
+
+// lateEchoes describes the present run of late echoes at the smallest window.
+//
+// A route that has grown longer looks like a queue, so the base RTT must expire, as in LEDBAT (RFC 6817). But senders that share a narrow
+// line would then take each other's queues for the route, and raise them in turn. A packet pair tells the two cases apart: the echoes of
+// two pieces follow each other closely only if the line is wide. The smallest windows cause no queue on such a line.
+type lateEchoes struct {
+	first, last time.Time
+	least       time.Duration // the shortest of their round trips
+	all, paired int
+}
+
+// add notes an echo, and returns the new base RTT if the former one has expired.
+func (l *lateEchoes) add(took time.Duration) (base time.Duration, expired bool) {
+	now := time.Now()
+	if l.all == 0 {
+		l.first, l.least = now, took
+	} else if now.Sub(l.last) < maxQueueing/4 {
+		l.paired++
+	}
+	l.all, l.last, l.least = l.all+1, now, min(l.least, took)
+	if now.Sub(l.first) < lateFor {
+		return 0, false
+	}
+	base, expired = l.least, 3*l.paired >= l.all // every second echo ends a pair
+	*l = lateEchoes{}
+	return base, expired
 }
 
 type mark struct {
@@ -72,6 +103,11 @@ func (w *Window) Echoed() bool {
 	took := max(time.Since(m.at), 1)
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took
+	}
+	if took <= w.fastest+maxQueueing || m.flying > 2*minWindow {
+		w.late = lateEchoes{}
+	} else if base, expired := w.late.add(took); expired {
+		w.fastest = base
 	}
 	// The network delivered m.flying bytes during this round trip. fits is the window size that causes a delay of maxQueueing at
 	// that rate.
