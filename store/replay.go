@@ -79,8 +79,9 @@ func (d *disk) replay(ctx context.Context, known bool) (replayResult, error) {
 	return r, err
 }
 
-// markDelay is how long markCommits waits before it saves the commit index to disk.
-const markDelay = time.Second
+// markDelay is how long markCommits waits before it saves the commit index to disk. A commit that arrives during that wait
+// is saved after the next one, and so within a second (G2).
+const markDelay = 400 * time.Millisecond
 
 // markCommits saves the commit index to disk shortly after a write. Each log entry records the commit index too, but no entry
 // follows the last write. Without markCommits, a server that restarts after a crash would omit the last writes from reads until it

@@ -31,7 +31,7 @@ func MkdirAll(dir string) error {
 	if err := os.MkdirAll(dir, DirMode); err != nil {
 		return err
 	}
-	return syncDir(parent)
+	return SyncDir(parent)
 }
 
 // WriteFile atomically replaces the file at path with data. It writes and syncs a temporary
@@ -101,7 +101,7 @@ func WriteFiles(files map[string][]byte) error {
 		dirs[filepath.Dir(path)] = struct{}{}
 	}
 	for dir := range dirs {
-		if err := syncDir(dir); err != nil {
+		if err := SyncDir(dir); err != nil {
 			errs = append(errs, fmt.Errorf("could not sync the files in %s: %w", dir, err))
 		}
 	}
@@ -138,7 +138,7 @@ func Append(path string, data []byte) error {
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil || before.Size() > 0 {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return SyncDir(filepath.Dir(path))
 }
 
 // Remove deletes files durably. Missing files are not an error.
@@ -154,12 +154,13 @@ func Remove(paths ...string) error {
 		}
 	}
 	for dir := range dirs {
-		errs = append(errs, syncDir(dir))
+		errs = append(errs, SyncDir(dir))
 	}
 	return errors.Join(errs...)
 }
 
-func syncDir(dir string) error {
+// SyncDir makes the creation, renaming and removal of the files in dir durable.
+func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

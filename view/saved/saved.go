@@ -59,8 +59,8 @@ const (
 )
 
 // Store is a file-backed view.Storage. Only Open, Sync and Close block on disk I/O. Unwritten changes
-// take little memory, because they share their content with the mirrors. Records are not synced
-// individually, so a power failure may lose the most recent ones.
+// take little memory, because they share their content with the mirrors. Each batch is synced, so a power
+// failure loses only the changes that still wait for theirs.
 type Store struct {
 	cfg    Config
 	log    *zap.Logger
@@ -81,7 +81,6 @@ type Store struct {
 	state   int            // 0: new, 1: open, 2: closed
 
 	changes, synced atomic.Uint64 // how many changes there have been, and how many of them are durable
-	syncWanted      atomic.Bool
 
 	// Accessed only by the run goroutine.
 	out     file

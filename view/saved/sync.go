@@ -17,24 +17,15 @@ func (s *Store) Sync(ctx context.Context) bool {
 	if s.synced.Load() >= want {
 		return true
 	}
-	s.syncWanted.Store(true)
 	notify.Signal(s.wake)
 	notify.Signal(s.urgent)
 	return sleep.Poll(ctx, func() bool { return s.synced.Load() >= want })
 }
 
-// flushAndSync writes the changes, and syncs the file if Sync waits for that.
+// flushAndSync makes a batch of changes durable. A batch that changes nothing in the file causes no I/O.
 func (s *Store) flushAndSync() error {
-	wanted := s.syncWanted.Swap(false)
 	changes := s.changes.Load()
-	err := s.flush()
-	if err != nil || !wanted {
-		return err
-	}
-	if err := s.openOut(); err != nil {
-		return err
-	}
-	if err := s.out.Sync(); err != nil {
+	if err := s.flush(); err != nil {
 		return err
 	}
 	s.synced.Store(changes)

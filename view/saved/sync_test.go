@@ -18,7 +18,7 @@ func (c countedSyncs) Sync() error {
 	return c.file.Sync()
 }
 
-func TestFileIsSyncedOnlyOnDemand(t *testing.T) {
+func TestEachBatchIsSyncedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var syncs atomic.Int32
 		s, _ := openSaved(t, filepath.Join(t.TempDir(), "names"), func(s *Store) {
@@ -29,12 +29,16 @@ func TestFileIsSyncedOnlyOnDemand(t *testing.T) {
 			}
 		})
 		s.Put(recordOf("web", 1, "a"))
-		if time.Sleep(time.Minute); syncs.Load() != 0 {
-			t.Errorf("got %d syncs without a wait, want 0", syncs.Load())
+		s.Put(recordOf("db", 1, "a"))
+		for _, pause := range []time.Duration{time.Second, time.Hour} {
+			if time.Sleep(pause); syncs.Load() != 1 {
+				t.Errorf("got %d syncs %v after a batch, want 1", syncs.Load(), pause)
+			}
 		}
+		s.Put(recordOf("web", 2, "b"))
 		for range 2 {
-			if ok := s.Sync(t.Context()); !ok || syncs.Load() != 1 {
-				t.Errorf("Sync = %t after %d syncs, want true after 1", ok, syncs.Load())
+			if ok := s.Sync(t.Context()); !ok || syncs.Load() != 2 {
+				t.Errorf("Sync = %t after %d syncs, want true after 2", ok, syncs.Load())
 			}
 		}
 	})

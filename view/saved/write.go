@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -57,7 +58,14 @@ func (s *Store) append(changes map[key]*entry) error {
 	if s.cfg.Rate != 0 && s.delay() < maxDelay {
 		s.credit.ReserveN(time.Now(), int(min(s.size-before, burst)))
 	}
-	return w.Flush()
+	if s.size == before { // only the output of checks has changed
+		return nil
+	}
+	err := errors.Join(w.Flush(), s.out.Sync())
+	if err == nil && before == 0 {
+		return durable.SyncDir(filepath.Dir(s.cfg.Path)) // the file may be new
+	}
+	return err
 }
 
 // write adds the record that gives the name k the content e, or that removes the name if e is nil.
