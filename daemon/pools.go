@@ -61,6 +61,7 @@ func (d *Daemon) newPools() *pools.Pools {
 			return enroll.Client{Dial: d.mux.DialEnroll}.Identify(ctx, id, addr)
 		}
 	}
+	deps.Order = func() []string { return storedOrder(d.store) }
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon
 		deps.Sites = func() []string { return k.State().Sites }

@@ -13,6 +13,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
+	"consul.internal/model/generic"
 	"consul.internal/store/disklog"
 	"consul.internal/store/fsm"
 )
@@ -63,6 +64,32 @@ func TestReplayHasLastWrite(t *testing.T) {
 			t.Errorf("replayed %q, want %q", got, want)
 		}
 	})
+}
+
+// TestCommitIsMarkedWithinASecond checks G2's limit for a write that closely follows another one.
+func TestCommitIsMarkedWithinASecond(t *testing.T) {
+	withImages(t, nil, func(t *testing.T, l imageLab) {
+		s := l.settled(1, time.Minute)
+		time.Sleep(time.Minute)
+		register(t, s, 2)
+		time.Sleep(time.Millisecond)
+		register(t, s, 3)
+		time.Sleep(time.Second)
+		if marked := s.disk.mark.Get().Committed; marked < s.Index() {
+			t.Errorf("a second after the entry %d, the disk has the commit index %d", s.Index(), marked)
+		}
+	})
+}
+
+// TestOrderOfDatacentersIsNoUse checks that the leader's own bookkeeping does not keep a new server from joining another cluster.
+func TestOrderOfDatacentersIsNoUse(t *testing.T) {
+	s := new(Store)
+	s.unused.path = filepath.Join(t.TempDir(), "unused")
+	s.unused.set.Store(true)
+	noError(t, s.noteWrite(fsm.TypeObject, &fsm.ChangeObject{Object: generic.Object{Kind: generic.KindOrder}}))
+	if !s.IsUnused() {
+		t.Error("storing the order has marked the data as used")
+	}
 }
 
 // TestTenThousandEntries replays more entries after a snapshot than raft's own replay supports.

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/internal/durable"
 	"consul.internal/model/catalog"
+	"consul.internal/model/generic"
 	"consul.internal/model/kv"
 	"consul.internal/store/disklog"
 	"consul.internal/store/fsm"
@@ -80,6 +81,8 @@ func (s *Store) noteWrite(t fsm.Type, body any) error {
 		own = c.Node != nil && (s.HasID(c.Node.ID) || s.isOwnNode(c.Node.Name))
 	case *catalog.Deregistration:
 		own = true // the catalog has no other node
+	case *fsm.ChangeObject:
+		own = c.Object.Kind == generic.KindOrder
 	case *fsm.Transaction:
 		own = !slices.ContainsFunc(c.Ops, func(op kv.Op) bool { return !s.changesOwnNode(op) })
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"consul.internal/model/roster"
+	"consul.internal/wan"
 )
 
 // This file collects the facts from which package roster decides whether a datacenter exists.
@@ -17,7 +18,7 @@ func (p *Pools) Roster() roster.List {
 	// The waits are read before the pool, because a wait ends when its datacenters have arrived.
 	f := roster.Facts{Own: p.self.Datacenter, Waits: roster.Waits{Links: p.awaitsLinks(), Peers: p.isLearning()}, Followed: p.deps.Followed()}
 	if pool := p.wan.Load(); pool != nil {
-		f.Waits.Join, f.Forgotten, f.Pool = pool.Joining(), pool.Forgotten(), pool.DatacenterNames()
+		f.Waits.Join, f.Forgotten, f.Pool = pool.Joining(), pool.Forgotten(), wan.InOrder(pool.DatacenterNames(), p.deps.Order())
 	} else {
 		f.Waits.Join, f.Saved = p.startsWithoutDatacenters(), p.saved
 	}
@@ -59,6 +60,14 @@ func (p *Pools) Decide(ctx context.Context, dc string) (roster.Verdict, error) {
 		return roster.Unknown, err
 	}
 	return p.Roster().Decide(dc), nil
+}
+
+// Estimates returns this server's own estimates of the datacenters' distances, or nil.
+func (p *Pools) Estimates() []wan.Datacenter {
+	if pool := p.wan.Load(); pool != nil {
+		return pool.Datacenters()
+	}
+	return nil
 }
 
 // WANDatacenters returns the datacenters of the WAN pool.

@@ -18,6 +18,9 @@ const (
 	MaxBytes   = 4 << 20 // total bytes of all names and values of a kind
 )
 
+// KindOrder is the kind of the leader's order of the datacenters. That object is bookkeeping, and no user's data.
+const KindOrder = "datacenter-order"
+
 // Kinds returns the kinds that a token with operator:read may list, at GET /v1/KIND and in the history. No token can list another kind.
 func Kinds() []string { return []string{trust.KindInvitations, trust.KindMachines} }
 
