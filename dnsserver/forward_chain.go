@@ -10,8 +10,8 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/recurse"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/timeout"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 )
@@ -93,21 +93,21 @@ func prefersLocal(name authdns.Name, qtype uint16, a *authdns.Reply) bool {
 
 // local answers name from the catalog and the users' DNS zones, without asking upstream servers.
 func (x *resolution) local(ctx context.Context, name authdns.Name, qtype uint16) authdns.Reply {
-	limited := timeout.After(ctx, x.live.cfg.Limits.RemoteTimeout)
+	limited := deadline.After(ctx, x.live.cfg.Limits.RemoteTimeout)
 	defer limited.Cancel()
 	return x.live.zone.AnswerTo(limited, name, qtype, x.from.addr)
 }
 
 // localOnly answers name from local data only, as authdns.Zone.AnswerLocalOnly does, within Limits.RemoteTimeout.
 func (s *Server) localOnly(live *live, name authdns.Name, qtype uint16) (authdns.Reply, bool) {
-	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
+	ctx := deadline.After(s.ctx, live.cfg.Limits.RemoteTimeout)
 	defer ctx.Cancel()
 	return live.zone.AnswerLocalOnly(ctx, name, qtype)
 }
 
 // elsewhere returns the upstream servers for name, as authdns.Zone.Elsewhere does, within Limits.RemoteTimeout.
 func (s *Server) elsewhere(live *live, name string, qtype uint16) (authdns.Via, bool) {
-	ctx := timeout.After(s.ctx, live.cfg.Limits.RemoteTimeout)
+	ctx := deadline.After(s.ctx, live.cfg.Limits.RemoteTimeout)
 	defer ctx.Cancel()
 	return live.zone.Elsewhere(ctx, live.zone.Parse(name), qtype)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/miekg/dns"
 
 	"consul.internal/dnsserver/authdns"
-	"consul.internal/internal/timeout"
+	"consul.internal/internal/deadline"
 	"consul.internal/model/catalog"
 )
 
@@ -49,7 +49,7 @@ func (x *resolution) special(ctx context.Context, name authdns.Name, qtype uint1
 // private returns the answer for a name that dns_config.keep_private_names keeps from the recursors. It reports false for other names.
 // own is the local reply, which would have sent the query on.
 func (x *resolution) private(ctx context.Context, name authdns.Name, qtype uint16, own authdns.Reply) (authdns.Reply, bool) {
-	limited := timeout.After(ctx, x.live.cfg.Limits.RemoteTimeout)
+	limited := deadline.After(ctx, x.live.cfg.Limits.RemoteTimeout)
 	defer limited.Cancel()
 	apex := x.live.zone.PrivateZone(limited, name.Owner, qtype)
 	if apex == "" {
@@ -80,7 +80,7 @@ func (x *resolution) isPrivate(name string, qtype uint16) bool {
 	if !x.live.cfg.KeepPrivateNames {
 		return false
 	}
-	ctx := timeout.After(x.s.ctx, x.live.cfg.Limits.RemoteTimeout)
+	ctx := deadline.After(x.s.ctx, x.live.cfg.Limits.RemoteTimeout)
 	defer ctx.Cancel()
 	return x.live.zone.PrivateZone(ctx, name, qtype) != ""
 }

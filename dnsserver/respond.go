@@ -13,7 +13,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/recurse"
-	"consul.internal/internal/timeout"
+	"consul.internal/internal/deadline"
 	"consul.internal/view"
 )
 
@@ -205,7 +205,7 @@ func (s *Server) answer(req *request) (r *dns.Msg, stale bool) {
 	clientAddr := req.clientAddr()
 	req.live = req.live.with(req.live.zone.For(clientAddr))
 	// The zone applies the shorter QueryTimeout to names in the local datacenter.
-	ctx := timeout.After(s.ctx, req.live.cfg.Limits.RemoteTimeout)
+	ctx := deadline.After(s.ctx, req.live.cfg.Limits.RemoteTimeout)
 	name := req.live.zone.Parse(question.Name)
 	if req.from.program && name.Arpa {
 		req.live = req.live.with(req.live.zone.ForPrograms())

@@ -225,7 +225,7 @@ func (t *task) timedOut() error {
 
 // expired reports whether ctx is done or past its deadline. gRPC fails calls by the clock, which can be ahead of the context's timer.
 func expired(ctx context.Context) bool {
-	at, ok := ctx.Deadline()
+	at, _, ok := deadline.Of(ctx)
 	return ctx.Err() != nil || (ok && !time.Now().Before(at))
 }
 

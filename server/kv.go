@@ -6,6 +6,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
@@ -54,7 +55,7 @@ func (s *Server) keyApply(ctx context.Context, in *rpc.KeyApplyRequest) (*rpc.Ke
 	}
 	if in.Verb == kv.DeleteTree && s.Store.IsLeader() {
 		// Continue when the client disconnects, so that the tree is not half deleted.
-		return &rpc.KeyApplyReply{Done: true}, s.Store.DeleteTree(context.WithoutCancel(ctx), in.Key, s.withWriteTimeout)
+		return &rpc.KeyApplyReply{Done: true}, s.Store.DeleteTree(deadline.Detach(ctx), in.Key, s.withWriteTimeout)
 	}
 	ctx, cancel := s.withWriteTimeout(ctx)
 	defer cancel()

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
@@ -105,8 +106,8 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 		defer done()
 	}
 	wait := enqueueTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline))
+	if at, _, ok := deadline.Of(ctx); ok {
+		wait = min(wait, time.Until(at))
 	}
 	if wait <= 0 || ctx.Err() != nil {
 		return nil, 0, fault.With(fault.Unavailable, context.DeadlineExceeded)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/snapfile"
 	"consul.internal/model/capability"
@@ -147,8 +148,8 @@ func (s *Store) replaceState(ctx context.Context, st *state.State, index uint64,
 		return err
 	}
 	wait := restoreTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline))
+	if at, _, ok := deadline.Of(ctx); ok {
+		wait = min(wait, time.Until(at))
 	}
 	if err := n.Restore(&raft.SnapshotMeta{Version: 1, Index: index, Size: size}, out, max(wait, time.Millisecond)); err != nil {
 		return s.classify(err)

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
 	"consul.internal/store/fsm"
@@ -52,7 +53,7 @@ func (s *Store) withdrawRestore(ctx context.Context) {
 	if s.state.Cluster().Restoring == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	ctx, cancel := context.WithTimeout(deadline.Detach(ctx), time.Second)
 	defer cancel()
 	_ = s.clearRestoring(ctx) // on failure, the next leader restores its own state, which changes no data
 }

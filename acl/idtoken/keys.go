@@ -18,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/loopback"
 	"consul.internal/internal/redact"
 	"consul.internal/internal/tlsx"
@@ -239,7 +240,7 @@ func (r *remote) claims(ctx context.Context, t *jwt.JSONWebToken, into ...any) e
 	if err == nil || (time.Since(r.lastFetch) <= fetchPause && !r.oidc) {
 		return r.explain(err)
 	}
-	if r.err = r.fetch(context.WithoutCancel(ctx)); r.err == nil {
+	if r.err = r.fetch(deadline.Detach(ctx)); r.err == nil {
 		err = r.keys.Load().try(t, into...)
 	}
 	return r.explain(err)
@@ -254,7 +255,7 @@ func (r *remote) renew(ctx context.Context) (unlock func(), _ error) {
 	}
 	if age := r.keys.Load().age(); age > keysFresh && time.Since(r.lastFetch) > fetchPause {
 		// Other callers share the result, so this caller's cancellation must not abort the fetch.
-		if r.err = r.fetch(context.WithoutCancel(ctx)); r.err != nil && age > keysLast {
+		if r.err = r.fetch(deadline.Detach(ctx)); r.err != nil && age > keysLast {
 			r.keys.Store(nil)
 		}
 	}

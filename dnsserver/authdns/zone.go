@@ -8,8 +8,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/timeout"
 	"consul.internal/model/catalog"
 	"consul.internal/model/clientnet"
 	"consul.internal/model/dnszone"
@@ -170,7 +170,7 @@ func (z *Zone) run(ctx context.Context, q *query) Reply {
 	q.z, q.ctx, q.remoteCtx, q.chain = z, ctx, ctx, maxChain
 	local := q.name.Kind != Query && !z.beyondAgent(q.name) && (z.opt.Far == nil || !z.opt.Far())
 	if limit := z.opt.LocalTimeout; limit > 0 && local && ctx.Err() == nil {
-		near := timeout.After(ctx, limit)
+		near := deadline.After(ctx, limit)
 		defer near.Cancel()
 		q.ctx = near
 	}

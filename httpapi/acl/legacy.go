@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/fields"
 	"consul.internal/internal/shape"
@@ -127,7 +128,7 @@ func (a legacyHandlers) createToken(w http.ResponseWriter, r *http.Request, in *
 // deletePolicy deletes a policy that no token links to. Errors are ignored, because such
 // a policy has no effect.
 func (a legacyHandlers) deletePolicy(r *http.Request, policy string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), cleanupTimeout)
+	ctx, cancel := context.WithTimeout(deadline.Detach(r.Context()), cleanupTimeout)
 	defer cancel()
 	_, _ = rpc.Call(ctx, a.Caller, rpc.ACLPolicyDelete, &rpc.ACLDeleteRequest{ACLWrite: write(r), ID: policy})
 }

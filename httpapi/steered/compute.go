@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/roster"
@@ -57,7 +58,7 @@ func (h *Handler) compute(ctx, request context.Context, q *question, reading fun
 		c.err = c.adapt(ctx)
 	}
 	// Other requests get this result too, so the wait has no end.
-	_ = cpu.Run(context.WithoutCancel(ctx), cpu.SizeOf(c.entries), func() {
+	_ = cpu.Run(deadline.Detach(ctx), cpu.SizeOf(c.entries), func() {
 		if q.Form == Catalog {
 			encode(c.result, flatten(c.entries))
 		} else {

@@ -13,6 +13,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/view"
@@ -56,7 +57,7 @@ func newListing(a audience, q *question, who *acl.Principal) *listing {
 // computeAll answers a question that covers all names, with all changes before since. It returns old if nothing has changed,
 // and nil if ctx ends first.
 func (h *Handler) computeAll(ctx context.Context, q *question, since moment, old *result) *result {
-	checking, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout)
+	checking, cancel := context.WithTimeout(deadline.Detach(ctx), lookupTimeout)
 	defer cancel()
 	who, err := h.reader(checking, q.Token)
 	if err != nil {
@@ -149,7 +150,7 @@ func (h *Handler) update(ctx context.Context, l *listing, names []string) {
 		if h.computing.Acquire(ctx, int64(len(batch))) != nil {
 			break
 		}
-		h.scanning.take(context.WithoutCancel(ctx))
+		h.scanning.take(deadline.Detach(ctx))
 		for _, name := range batch {
 			done := make(chan struct{})
 			workers.Go(func() {
@@ -198,13 +199,13 @@ func (h *Handler) outdated(ctx context.Context, l *listing, names []string) (out
 }
 
 func (h *Handler) computeListed(ctx context.Context, q question, name string) *result {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupTimeout) // other readers get this result too
+	ctx, cancel := context.WithTimeout(deadline.Detach(ctx), lookupTimeout) // other readers get this result too
 	defer cancel()
 	q.Service = name
-	res := h.compute(ctx, context.WithoutCancel(ctx), &q, func(view.Subject) {})
+	res := h.compute(ctx, deadline.Detach(ctx), &q, func(view.Subject) {})
 	res.body = nil // no request reads it
 	for _, v := range variantsOf(q, res) {
-		other := h.compute(ctx, context.WithoutCancel(ctx), v, func(view.Subject) {})
+		other := h.compute(ctx, deadline.Detach(ctx), v, func(view.Subject) {})
 		other.body, other.entries = nil, nil
 		res.variants = append(res.variants, variant{v, other})
 		res.content = sha256.Sum256(fmt.Append(nil, res.content, other.content, other.err != nil))
@@ -217,7 +218,7 @@ func (h *Handler) computeListed(ctx context.Context, q question, name string) *r
 		}
 	}
 	if res.home != nil {
-		_ = cpu.Run(context.WithoutCancel(ctx), cpu.SizeOf(res.home.Instances), func() { // as in compute
+		_ = cpu.Run(deadline.Detach(ctx), cpu.SizeOf(res.home.Instances), func() { // as in compute
 			local, _ := json.Marshal(res.home.Instances) // the same type has just been encoded
 			res.registered = sha256.Sum256(local)
 		})

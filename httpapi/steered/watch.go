@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
 	"consul.internal/view"
@@ -124,7 +125,7 @@ func (h *Handler) refresh(ctx context.Context, w *watch, woken moment) error {
 	old, _ := h.current(w)
 	if old != nil && w.q.Form != Shares && h.deps.Rights != nil {
 		// Lookups use expired rights while they are being renewed. Wait here, so that a deleted token gets no further change.
-		renewing, cancel := context.WithTimeout(context.WithoutCancel(ctx), rightsWait)
+		renewing, cancel := context.WithTimeout(deadline.Detach(ctx), rightsWait)
 		_, _ = h.deps.Rights(renewing, w.q.Client.Datacenter, w.q.Token) // the lookups report the outcome
 		cancel()
 	}
@@ -142,7 +143,7 @@ func (h *Handler) refresh(ctx context.Context, w *watch, woken moment) error {
 		return nil
 	}
 	request, covered := ctx, w.covers
-	w.covers, ctx = begun, context.WithoutCancel(ctx) // other requests get this result too
+	w.covers, ctx = begun, deadline.Detach(ctx) // other requests get this result too
 	if old != nil {
 		checking, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()

@@ -6,7 +6,6 @@ package deadline
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 )
@@ -16,8 +15,11 @@ const Unlimited = 1000 * time.Hour
 
 // Context is a context with a deadline that Prolong and Extend can move, up to a latest time.
 //
-// The timer starts lazily, at the first call of Done or Err. Most calls on a server never block, and their two timers (per call and
-// per attempt) would cost more than the read itself.
+// Its method Deadline returns the latest time, because package context gives no timer to a child whose limit lies beyond its parent's
+// deadline. Of returns the present deadline too.
+//
+// The timer starts at the first call of Done. Most DNS queries and most calls on a server never block, and a timer would cost more than
+// their work.
 type Context struct {
 	context.Context // the parent
 	// OnProlong is called whenever the grace has grown. It is optional, and must be set before the context is used.
@@ -33,14 +35,32 @@ type Context struct {
 	canceled bool
 }
 
-type contextKey struct{}
+type (
+	contextKey  struct{}
+	detachedKey struct{}
+)
+
+// Detach is like context.WithoutCancel. It also tells Of that the deadlines above it have no effect on the new context.
+func Detach(ctx context.Context) context.Context {
+	detached := context.WithoutCancel(ctx)
+	if c := ctx.Value(contextKey{}); c != nil {
+		return context.WithValue(detached, detachedKey{}, c)
+	}
+	return detached
+}
 
 // With is like context.WithDeadline, but the deadline can move as far as latest. The caller must call Cancel.
 func With(parent context.Context, at, latest time.Time) *Context {
-	if _, parentLatest, ok := Of(parent); ok {
+	if parentLatest, ok := parent.Deadline(); ok {
 		latest = earlier(latest, parentLatest)
 	}
 	return &Context{Context: parent, at: at, latest: latest}
+}
+
+// After is like context.WithTimeout, for work that rarely blocks. The caller must call Cancel.
+func After(parent context.Context, timeout time.Duration) *Context {
+	at := time.Now().Add(timeout)
+	return With(parent, at, at)
 }
 
 // WithTimeout is like context.WithTimeout, but the deadline can move by up to room.
@@ -69,17 +89,20 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// Of returns the deadline of ctx, and the time to which Extend would move it. ok is false if ctx has no deadline.
+// Of returns the present deadline of ctx, and the time to which Extend would move it. ok is false if ctx has no deadline.
 func Of(ctx context.Context) (at, latest time.Time, ok bool) {
-	at, ok = ctx.Deadline()
-	if c, found := ctx.Value(contextKey{}).(*Context); ok && found {
-		own, _ := c.Deadline()
-		again, _ := ctx.Deadline()
-		if at.Equal(own) || !at.Equal(again) { // otherwise the deadline is that of a plain context, which never moves
-			return own, c.latest, true
-		}
+	latest, ok = ctx.Deadline()
+	c, found := ctx.Value(contextKey{}).(*Context)
+	if !ok || !found || ctx.Value(detachedKey{}) == c || latest.After(c.latest) {
+		return latest, latest, ok
 	}
-	return at, at, ok
+	c.mu.Lock()
+	at = earlier(c.end(), latest)
+	c.mu.Unlock()
+	if parent, _, ok := Of(c.Context); ok {
+		at = earlier(at, parent)
+	}
+	return at, latest, true
 }
 
 // Prolong gives each Context of ctx some grace beyond its original deadline. Graces do not add up; the greatest one counts.
@@ -128,31 +151,31 @@ func (c *Context) Grace() time.Duration {
 // Extended reports whether Extend has moved the deadline.
 func (c *Context) Extended() bool { return c.Grace() == Unlimited }
 
-// start starts the timer on first use, and returns the context that it cancels.
-func (c *Context) start() context.Context {
+// current returns the context that decides whether c has ended. That is the parent until somebody waits, or c may have ended.
+func (c *Context) current(waits bool) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.timed != nil {
+	switch {
+	case c.timed != nil:
 		return c.timed
-	}
-	if !c.at.Before(c.latest) {
+	case !waits && !c.canceled && time.Until(c.end()) > 0:
+		return c.Context
+	case c.at.Before(c.latest):
+		c.timed, c.timer, c.stop = withExpiry(c.Context, time.Until(c.end()))
+	case c.endsWithParent():
+		c.timed, c.stop = context.WithCancel(c.Context) // a timer of its own could hide the parent's cause
+	default:
 		c.timed, c.stop = context.WithDeadline(c.Context, c.latest)
-	} else {
-		timed, cancel := context.WithCancelCause(c.Context)
-		timer := time.AfterFunc(time.Until(c.end()), func() { cancel(context.DeadlineExceeded) })
-		c.timed, c.timer, c.stop = timed, timer, func() {
-			timer.Stop()
-			cancel(nil)
-		}
-		if time.Until(c.end()) <= 0 {
-			timer.Stop()
-			cancel(context.DeadlineExceeded)
-		}
 	}
 	if c.canceled {
 		c.stop()
 	}
 	return c.timed
+}
+
+func (c *Context) endsWithParent() bool {
+	parent, ok := c.Context.Deadline()
+	return ok && !parent.After(c.latest)
 }
 
 // Cancel ends the context, and releases its timer.
@@ -165,25 +188,16 @@ func (c *Context) Cancel() {
 	}
 }
 
-func (c *Context) Deadline() (time.Time, bool) {
-	c.mu.Lock()
-	at := c.end()
-	c.mu.Unlock()
-	if parent, ok := c.Context.Deadline(); ok {
-		at = earlier(at, parent)
-	}
-	return at, true
-}
+func (c *Context) Deadline() (time.Time, bool) { return c.latest, true }
 
-func (c *Context) Done() <-chan struct{} { return c.start().Done() }
+func (c *Context) Done() <-chan struct{} { return c.current(true).Done() }
 
 func (c *Context) Err() error {
-	timed := c.start()
-	err := timed.Err()
-	if err != nil && errors.Is(context.Cause(timed), context.DeadlineExceeded) {
-		return context.DeadlineExceeded
+	current := c.current(false)
+	if current.Err() == nil && c.Context.Err() != nil {
+		<-current.Done() // the end of the parent is on its way
 	}
-	return err
+	return current.Err()
 }
 
 // Value delegates to c.timed once it exists. The context package uses Value internally to find the cancellation cause and to attach

@@ -29,7 +29,7 @@ func TestDeadline(t *testing.T) {
 				defer outer.Cancel()
 				inner := With(outer, time.Now().Add(time.Hour), time.Now().Add(time.Hour))
 				defer inner.Cancel()
-				if at, _ := inner.Deadline(); time.Until(at) != time.Second {
+				if at, _, _ := Of(inner); time.Until(at) != time.Second {
 					t.Errorf("%s: the deadline is in %v, want that of the parent", name, time.Until(at))
 				}
 				if used && inner.Err() != nil {
@@ -62,7 +62,7 @@ func TestExtend(t *testing.T) {
 			return ctx
 		}
 	}
-	detached := func(_ *testing.T, ctx context.Context) context.Context { return context.WithoutCancel(ctx) }
+	detached := func(_ *testing.T, ctx context.Context) context.Context { return Detach(ctx) }
 	for name, c := range map[string]struct {
 		chain       []wrap
 		after, want time.Duration // in seconds
@@ -101,7 +101,7 @@ func TestGreatestGraceCounts(t *testing.T) {
 			attempt := With(call, time.Now().Add(time.Second), began.Add(time.Minute))
 			attempt.Done()
 			Prolong(attempt, grace)
-			if at, _ := attempt.Deadline(); time.Until(at) != time.Second+grace {
+			if at, _, _ := Of(attempt); time.Until(at) != time.Second+grace {
 				t.Errorf("with a grace of %v, an attempt of 1s has %v left", grace, time.Until(at))
 			}
 			attempt.Cancel()
@@ -109,13 +109,73 @@ func TestGreatestGraceCounts(t *testing.T) {
 		late := With(call, began.Add(9*time.Second), began.Add(time.Minute))
 		defer late.Cancel()
 		Prolong(late, 3*time.Second)
-		at, _ := late.Deadline()
+		at, _, _ := Of(late)
 		<-late.Done()
 		if want := 10 * time.Second; time.Since(began) != want || at.Sub(began) != want {
 			t.Errorf("the last attempt announced %v and ended after %v, want the %v of its call", at.Sub(began), time.Since(began), want)
 		}
 		if want := []time.Duration{2 * time.Second, 3 * time.Second}; !slices.Equal(told, want) || call.Extended() {
 			t.Errorf("OnProlong got %v, and Extended = %t; want %v and false", told, call.Extended(), want)
+		}
+	})
+}
+
+// TestChildKeepsItsLimit checks that extending a parent does not remove the time limit of a child.
+func TestChildKeepsItsLimit(t *testing.T) {
+	children := map[string]func(context.Context) (context.Context, context.CancelFunc){
+		"standard": func(p context.Context) (context.Context, context.CancelFunc) {
+			return context.WithTimeout(p, 7*time.Second)
+		},
+		"own": func(p context.Context) (context.Context, context.CancelFunc) { return WithTimeout(p, 7*time.Second, 0) },
+	}
+	for name, child := range children {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				parent, cancel := WithTimeout(t.Context(), 2*time.Second, 10*time.Minute)
+				defer cancel()
+				ctx, stop := child(parent)
+				defer stop()
+				began, done := time.Now(), ctx.Done()
+				Extend(ctx)
+				<-done
+				if took := time.Since(began); took != 7*time.Second {
+					t.Errorf("%s child with a limit of 7s ended after %v", name, took)
+				}
+			})
+		})
+	}
+}
+
+// TestChildSeesTimeout checks that a child reports its parent's timeout as one.
+func TestChildSeesTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		parent, cancel := WithTimeout(t.Context(), time.Second, time.Minute)
+		defer cancel()
+		ctx, stop := context.WithCancel(parent)
+		defer stop()
+		if <-ctx.Done(); !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			t.Errorf("the parent reports %q, and its child %q", parent.Err(), ctx.Err())
+		}
+	})
+}
+
+func TestOfSeesThroughPlainContexts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		call, cancel := WithTimeout(t.Context(), 2*time.Second, time.Minute)
+		defer cancel()
+		for name, c := range map[string]struct {
+			parent         context.Context
+			limit, present time.Duration
+		}{
+			"a shorter limit": {call, time.Second, time.Second},
+			"a longer limit":  {call, 7 * time.Second, 2 * time.Second},
+			"detached work":   {Detach(call), 7 * time.Second, 7 * time.Second},
+		} {
+			ctx, stop := context.WithTimeout(c.parent, c.limit)
+			if at, latest, _ := Of(ctx); time.Until(at) != c.present || time.Until(latest) != c.limit {
+				t.Errorf("%s: Of = %v and %v, want %v and %v", name, time.Until(at), time.Until(latest), c.present, c.limit)
+			}
+			stop()
 		}
 	})
 }

@@ -33,19 +33,22 @@ const (
 	large = 2 * pace.Piece
 )
 
-// untilLatest shows gRPC the latest time of a deadline.Context as the deadline. The context still ends at its present one.
-type untilLatest struct {
+// untilPresent shows gRPC the present deadline of a deadline.Context, for a server that will not move it.
+type untilPresent struct {
 	context.Context
-	latest time.Time
+	at time.Time
 }
 
-func (u untilLatest) Deadline() (time.Time, bool) { return u.latest, true }
+func (u untilPresent) Deadline() (time.Time, bool) { return u.at, true }
 
 // invoke is like ClientConn.Invoke, but moves the deadline of ctx as the server says.
 func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string, has room, req *outgoingMessage, rep *incomingMessage) error {
 	ctx = metadata.AppendToOutgoingContext(ctx, classHeader, cpu.ClassOf(ctx).String(), roomHeader, string(has))
 	at, latest, _ := deadline.Of(ctx)
 	movable := at.Before(latest) && c.extends()
+	if at.Before(latest) && !movable {
+		ctx = untilPresent{ctx, at}
+	}
 	if !movable && c.cfg.Trip == nil && has == roomSmall { // the reply is one message
 		return channel.Invoke(ctx, path, req, rep, grpc.Trailer(&rep.trailer))
 	}
@@ -57,7 +60,7 @@ func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string
 	if movable {
 		slack := c.slack()
 		timeout := max(time.Until(at)-slack, time.Until(at)/4) // the slack is for the path, but dialing may have used some of it
-		wire = untilLatest{metadata.AppendToOutgoingContext(wire, timeoutHeader, strconv.FormatInt(timeout.Microseconds(), 10)), latest}
+		wire = metadata.AppendToOutgoingContext(wire, timeoutHeader, strconv.FormatInt(timeout.Microseconds(), 10))
 		rep.notice = func(grace time.Duration) { deadline.Prolong(ctx, slack+min(grace, deadline.Unlimited)) }
 	}
 	kind := &grpc.StreamDesc{ServerStreams: true, ClientStreams: needsPieces(req.encoded)}

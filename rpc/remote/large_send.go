@@ -38,7 +38,7 @@ func (r *replier) serve(ctx context.Context, in any) error {
 		return err
 	}
 	if !isRead {
-		ctx = cpu.Exempt(context.WithoutCancel(ctx)) // a write has happened, so its reply must not wait
+		ctx = cpu.Exempt(deadline.Detach(ctx)) // a write has happened, so its reply must not wait
 	}
 	size := cpu.SizeOf(r.out)
 	if size < smallReply() {

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/cpu"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/lru"
 	"consul.internal/model/history"
@@ -170,7 +171,7 @@ func (r *Authorizer) authenticateAtPrimary(ctx context.Context, secret string) (
 	if err := r.Blocked(secret); err != nil {
 		return nil, err
 	}
-	b, err := r.primary.Principal(context.WithoutCancel(ctx), secret) // Principal has its own timeout
+	b, err := r.primary.Principal(deadline.Detach(ctx), secret) // Principal has its own timeout
 	// The reply may have revealed a blocked accessor ID.
 	if err := cmp.Or(r.Blocked(secret), r.PrimaryVerdict(err)); err != nil {
 		return nil, err

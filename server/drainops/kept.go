@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"consul.internal/acl"
+	"consul.internal/internal/deadline"
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 	"consul.internal/server/answers"
@@ -25,7 +26,7 @@ func (s *Ops) FindKept(ctx context.Context, c *arrival.Change) arrival.Findings 
 	if c.IsMaintenance() || c.Datacenter == s.Config.Datacenter || !s.Store.IsLeader() {
 		return arrival.Findings{}
 	}
-	end, _ := ctx.Deadline()
+	end, _, _ := deadline.Of(ctx)
 	return s.findKept(ctx, c, time.Until(end)-answerReserve)
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/model/arrival"
@@ -115,7 +116,7 @@ func (ws *waits) roundAfter(ctx context.Context, seen uint64) error {
 	if !sleep.For(ctx, time.Until(ws.next)) {
 		return fault.With(fault.Unavailable, context.Cause(ctx))
 	}
-	ws.round(context.WithoutCancel(ctx)) // other callers need the result too
+	ws.round(deadline.Detach(ctx)) // other callers need the result too
 	return nil
 }
 

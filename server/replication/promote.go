@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
@@ -69,7 +70,7 @@ func (s *Replicator) promote(ctx context.Context, in *rpc.PromoteRequest) (*prom
 	}
 	p := s.newPromotion(token, generation, false)
 	// Continue even if the caller disconnects. Stopping after the former primary has stepped down would leave no primary.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpc.Promote.Takes)
+	ctx, cancel := context.WithTimeout(deadline.Detach(ctx), rpc.Promote.Takes)
 	defer cancel()
 	if err := s.paused(ctx, func() error { return s.takeOver(ctx, before, p, replies[out.Former], out, in.Force) }); err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"consul.internal/internal/deadline"
 	"consul.internal/internal/loopback"
 	"consul.internal/internal/sleep"
 	"consul.internal/internal/tlsx"
@@ -135,8 +136,8 @@ func (p *Provider) request(ctx context.Context, method, namespace, path string, 
 	if err != nil {
 		return nil, fmt.Errorf("could not read the TLS files for Vault: %w", err)
 	}
-	if deadline, ok := ctx.Deadline(); ok { // Time out before ctx does, so that the caller gets an error that names Vault.
-		client.Timeout = min(requestTimeout, time.Until(deadline)*3/4)
+	if at, _, ok := deadline.Of(ctx); ok { // Time out before ctx does, so that the caller gets an error that names Vault.
+		client.Timeout = min(requestTimeout, time.Until(at)*3/4)
 	}
 	resp, err := client.Do(req)
 	if err != nil {

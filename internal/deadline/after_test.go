@@ -1,4 +1,4 @@
-package timeout
+package deadline
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestLikeWithTimeout compares a Context, and a context below it, with those of the standard library.
+// TestLikeWithTimeout compares the result of After, and a context below it, with those of the standard library.
 func TestLikeWithTimeout(t *testing.T) {
 	type key struct{}
 	stopped := errors.New("stopped")
