@@ -25,6 +25,9 @@ const (
 	// downPause is how long cached results are reused after a failed lookup. It keeps most requests
 	// on an isolated agent from blocking, yet lets the agent notice quickly when the servers return.
 	downPause = 2 * time.Second
+	// renewalWait is how long a request waits for the renewal of an expired token, before DownExtend lets it keep its rights. Twice
+	// the token's slowest lookup is added, up to maxSlowest, so that a far primary is not taken for a dead one.
+	renewalWait, maxSlowest = 700 * time.Millisecond, time.Second
 )
 
 // Down policies: what is allowed while no server can be reached.
@@ -84,11 +87,13 @@ type Resolver struct {
 type cachedToken struct {
 	principal *Principal
 	at        time.Time
-	group     string // identifies the policies
+	group     string        // identifies the policies
+	slowest   time.Duration // of its lookups
 }
 
 // lookup is a request to the servers, shared by all callers for the same secret.
 type lookup struct {
+	began     time.Time
 	done      chan struct{}
 	principal *Principal
 	err       error
@@ -144,6 +149,9 @@ func NoWait(ctx context.Context) context.Context { return context.WithValue(ctx,
 
 // Principal returns the principal for a secret; "" is the anonymous token. If the secret is
 // unknown, the error is ErrNoToken.
+//
+// A token in use is renewed in the background after half its TTL. Its requests therefore never wait: by its expiry the servers have
+// either answered or failed.
 func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, error) {
 	if secret == "" {
 		secret = AnonymousSecret
@@ -153,36 +161,41 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		return r.recheck(secret, now)
 	}
 	r.mu.Lock()
-	old := r.tokens.Get(secret)
-	var cached *Principal
-	var at0 time.Time
-	if old != nil {
-		cached, at0 = old.principal, old.at
+	var old *cachedToken
+	if t := r.tokens.Get(secret); t != nil {
+		old = new(*t)
 	}
 	at, none := r.unknown[secret]
-	silent := now.Sub(r.failedAt) < min(r.cfg.TTL, downPause)
-	down := r.isDown(now)
+	silent, down, extends := now.Sub(r.failedAt) < min(r.cfg.TTL, downPause), r.isDown(now), r.extends(now)
 	r.mu.Unlock()
 	switch {
 	case none && now.Sub(at) < min(r.cfg.TTL, unknownTTL):
 		return nil, ErrNoToken()
-	case old != nil && now.Sub(at0) < r.cfg.TTL:
-		return current(cached, now)
+	case old != nil && (now.Sub(old.at) < r.cfg.TTL || extends):
+		if now.Sub(old.at) >= r.RecheckInterval() && !silent {
+			r.ask(secret)
+		}
+		return current(old.principal, now)
 	case old != nil && silent: // a lookup has just failed, so apply the down policy without waiting
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return current(r.fallback(old), now)
 	}
-	f := r.ask(secret)
-	noWait := ctx.Value(noWaitKey{}) != nil && r.UsesExpired() && now.Sub(at0) < 3*r.cfg.TTL
-	if old != nil && (r.cfg.DownPolicy == DownAsync || noWait) {
-		return current(cached, now)
-	}
-	if old == nil && down && ctx.Value(noWaitKey{}) != nil {
+	f, noWait := r.ask(secret), ctx.Value(noWaitKey{}) != nil
+	var late <-chan time.Time
+	switch {
+	case old == nil && down && noWait:
 		return nil, fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
+	case old == nil || !r.UsesExpired():
+	case r.cfg.DownPolicy == DownAsync, noWait && now.Sub(old.at) < 3*r.cfg.TTL:
+		return current(old.principal, now)
+	default:
+		late = time.After(time.Until(f.began.Add(renewalWait + 2*old.slowest)))
 	}
 	select {
 	case <-f.done:
+	case <-late:
+		return current(old.principal, time.Now())
 	case <-ctx.Done():
 		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
 	}
@@ -194,6 +207,12 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 
 // isDown reports whether a lookup has failed lately, and none has succeeded since. The caller holds r.mu.
 func (r *Resolver) isDown(now time.Time) bool { return now.Sub(r.failedAt) < 2*downPause }
+
+// extends reports whether expired tokens keep their rights without a wait, because the last lookup has failed. After a TTL, that
+// failure says nothing about the servers. The caller holds r.mu.
+func (r *Resolver) extends(now time.Time) bool {
+	return r.UsesExpired() && (r.isDown(now) || now.Sub(r.failedAt) < r.cfg.TTL)
+}
 
 // Expire forces the next request with the given secret to query the servers. The cached permissions are kept for the down policy.
 func (r *Resolver) Expire(secret string) {
@@ -240,7 +259,7 @@ func (r *Resolver) ask(secret string) *lookup {
 	if f := r.lookups[secret]; f != nil {
 		return f
 	}
-	f := &lookup{done: make(chan struct{})}
+	f := &lookup{began: time.Now(), done: make(chan struct{})}
 	if r.closed {
 		f.err = fault.Newf(fault.Unavailable, "could not look up the ACL token: the agent is shutting down")
 		close(f.done)
@@ -271,7 +290,10 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error)
 	switch {
 	case err == nil:
 		changed = old == nil || !sameGrants(old, fresh)
-		r.failedAt, fresh.at = time.Time{}, now
+		r.failedAt, fresh.at, fresh.slowest = time.Time{}, now, min(now.Sub(f.began), maxSlowest)
+		if old != nil {
+			fresh.slowest = max(fresh.slowest, old.slowest)
+		}
 		delete(r.unknown, secret)
 		f.principal = r.store(secret, fresh)
 	case errors.Is(err, fault.Denied), errors.Is(err, fault.NotFound):
@@ -285,9 +307,6 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error)
 		r.noteUnknown(secret, now)
 		f.err = fault.Newf(fault.Denied, "Permission denied: the policies of the token are too large; give it fewer: %s", err)
 	default:
-		if old != nil && r.UsesExpired() { // extend the entry, so that the next requests do not wait for the servers
-			old.at = now.Add(min(r.cfg.TTL, downPause) - r.cfg.TTL)
-		}
 		changed = !r.isDown(now)
 		r.failedAt = now
 		f.principal = r.fallback(old)

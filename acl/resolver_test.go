@@ -3,6 +3,7 @@ package acl
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -233,30 +234,61 @@ func TestResolverAsync(t *testing.T) {
 	})
 }
 
-// TestResolverDoesNotWaitAgain checks that only one request waits for servers that do
-// not answer.
-func TestResolverDoesNotWaitAgain(t *testing.T) {
+// waitOf returns the result of may and how long it took.
+func waitOf(t *testing.T, r *Resolver, secret string) string {
+	began := time.Now()
+	return fmt.Sprint(may(t, r, secret), " after ", time.Since(began))
+}
+
+// TestTokenInUseNeverWaits goes through slow servers, an outage, and a revocation.
+func TestTokenInUseNeverWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &servers{rules: map[string]string{"t": readsNodes, "u": readsNodes}}
-		r := resolver(t, s, ResolverConfig{TTL: 10 * time.Second})
-		want(t, "before", may(t, r, "t"), "yes")
-		want(t, "another before", may(t, r, "u"), "yes")
-		s.set(func() { s.slow = time.Hour })
-		time.Sleep(11 * time.Second)
-		began := time.Now()
-		want(t, "the first", may(t, r, "t"), "yes")
-		if waited := time.Since(began); waited != fetchTimeout {
-			t.Errorf("the first waited for %s", waited)
+		const ttl = 30 * time.Second
+		s := &servers{slow: time.Second}
+		r := resolver(t, s, ResolverConfig{TTL: ttl})
+		want(t, "the first", waitOf(t, r, "t"), "yes after 1s")
+		for _, slow := range []time.Duration{time.Second, time.Hour, time.Second} {
+			s.set(func() { s.slow = slow })
+			for range 200 {
+				time.Sleep(time.Second)
+				want(t, fmt.Sprint("with servers that take ", slow), waitOf(t, r, "t"), "yes after 0s")
+			}
 		}
-		want(t, "the next", may(t, r, "t"), "yes")
-		want(t, "the next with another token", may(t, r, "u"), "yes")
-		if waited := time.Since(began); waited != fetchTimeout {
-			t.Errorf("the next waited, too: %s", waited)
+		s.set(func() { delete(s.rules, "t") })
+		for range ttl / time.Second {
+			time.Sleep(time.Second)
+			may(t, r, "t")
 		}
-		time.Sleep(downPause)
-		s.set(func() { s.slow = 0; delete(s.rules, "u") })
-		want(t, "the other when they are back", may(t, r, "u"), "no token")
+		want(t, "a TTL after the revocation", may(t, r, "t"), "no token")
 	})
+}
+
+func TestIdleTokenWaitsOnce(t *testing.T) {
+	for _, c := range []struct {
+		name, policy  string
+		before, after time.Duration // what the servers take
+		first, second string
+	}{
+		{"silent servers", DownExtend, 0, time.Hour, "yes after 700ms", "yes after 0s"},
+		{"far servers", DownExtend, 800 * time.Millisecond, 2 * time.Second, "no token after 2s", "no token after 0s"},
+		{"slow servers give no rights", DownAllow, 0, 5 * time.Second, "no token after 5s", "no token after 0s"},
+		{"silent servers and deny", DownDeny, 0, time.Hour, "no after 10s", "no after 0s"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &servers{slow: c.before}
+				r := resolver(t, s, ResolverConfig{TTL: 10 * time.Second, DownPolicy: c.policy})
+				want(t, "before", may(t, r, "t"), "yes")
+				s.set(func() { s.slow = c.after; delete(s.rules, "t") })
+				time.Sleep(time.Minute)
+				want(t, "the first", waitOf(t, r, "t"), c.first)
+				want(t, "the second", waitOf(t, r, "t"), c.second)
+				s.set(func() { s.slow = 0 })
+				time.Sleep(time.Minute)
+				want(t, "long after the outage", may(t, r, "t"), "no token")
+			})
+		})
+	}
 }
 
 func TestResolverIsBounded(t *testing.T) {

@@ -129,24 +129,12 @@ func (h *Handler) questionOf(r *http.Request, b *edge.Base, form Form, in *rpc.S
 	return q, q.compile(r.Context())
 }
 
-// principalOf returns the rights of a request. After renewalWait it accepts expired ones where the down policy does, because silent
-// servers would delay an answer from memory by several seconds.
-func principalOf(r *http.Request, b *edge.Base) (*acl.Principal, error) {
-	const renewalWait = 700 * time.Millisecond // enough for a far server, and below recheck even with rightsWait
-	renewing, cancel := context.WithTimeout(r.Context(), renewalWait)
-	defer cancel()
-	if who, err := b.Principal(r.WithContext(renewing)); renewing.Err() == nil {
-		return who, err
-	}
-	return b.Principal(r.WithContext(acl.NoWait(r.Context())))
-}
-
 // Serve answers a request in the given form. If the form covers all names, in has only read options.
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, b *edge.Base, form Form, in *rpc.ServiceRequest) (any, error) {
 	if err := refuseParameters(r, form); err != nil {
 		return nil, err
 	}
-	who, err := principalOf(r, b)
+	who, err := b.Principal(r)
 	if err != nil && form != Shares && fault.Of(err) != fault.Denied {
 		return nil, edge.Failed(http.StatusServiceUnavailable, err.Error())
 	}

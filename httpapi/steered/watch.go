@@ -20,8 +20,6 @@ const (
 	recheck = time.Second
 	// listPause is the least time between two refreshes of a watch on all names, since each refresh looks at every name.
 	listPause = 200 * time.Millisecond
-	// rightsWait is how long a watch of the steered port waits for the servers to renew its token.
-	rightsWait = 200 * time.Millisecond
 	// maxVersions limits the number of distinct queries whose last index is remembered between requests. An evicted query gets a
 	// new, higher index at its next request.
 	maxVersions = 1 << 16
@@ -125,9 +123,7 @@ func (h *Handler) refresh(ctx context.Context, w *watch, woken moment) error {
 	old, _ := h.current(w)
 	if old != nil && w.q.Form != Shares && h.deps.Rights != nil {
 		// Lookups use expired rights while they are being renewed. Wait here, so that a deleted token gets no further change.
-		renewing, cancel := context.WithTimeout(deadline.Detach(ctx), rightsWait)
-		_, _ = h.deps.Rights(renewing, w.q.Client.Datacenter, w.q.Token) // the lookups report the outcome
-		cancel()
+		_, _ = h.deps.Rights(ctx, w.q.Client.Datacenter, w.q.Token) // the lookups report the outcome
 	}
 	if w.q.Form.CoversAll() {
 		h.reading(w, anyService())
