@@ -19,6 +19,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/sleep"
 	"consul.internal/model/catalog"
 	"consul.internal/model/changefeed"
 	"consul.internal/model/roster"
@@ -38,6 +39,7 @@ type lab struct {
 	mu       sync.Mutex
 	states   map[string]view.State
 	failures map[string]error
+	frozen   string            // a datacenter whose lookups wait in vain
 	rules    map[string]string // by "secret" or "secret@datacenter"
 }
 
@@ -59,6 +61,11 @@ func newLab(t *testing.T) *lab {
 }
 
 func (l *lab) Service(ctx context.Context, dc, name string) (*view.Service, view.State, error) {
+	var frozen bool
+	if l.locked(func() { frozen = dc != "" && dc == l.frozen }); frozen {
+		sleep.For(ctx, 450*time.Millisecond)
+		return nil, view.State{}, view.ErrNotReady
+	}
 	return l.find(dc, func(v *view.Local) (*view.Service, view.State, error) { return v.Service(ctx, "", name) })
 }
 

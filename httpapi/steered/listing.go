@@ -156,7 +156,10 @@ func (h *Handler) update(ctx context.Context, l *listing, names []string) {
 			workers.Go(func() {
 				defer h.computing.Release(1)
 				defer close(done)
-				res := h.computeListed(ctx, l.each, name)
+				mu.Lock()
+				old := l.results[name]
+				mu.Unlock()
+				res := h.computeListed(ctx, l.each, name, old)
 				mu.Lock()
 				defer mu.Unlock()
 				l.results[name] = res
@@ -198,10 +201,10 @@ func (h *Handler) outdated(ctx context.Context, l *listing, names []string) (out
 	return out
 }
 
-func (h *Handler) computeListed(ctx context.Context, q question, name string) *result {
+func (h *Handler) computeListed(ctx context.Context, q question, name string, old *result) *result {
 	ctx, cancel := context.WithTimeout(deadline.Detach(ctx), lookupTimeout) // other readers get this result too
 	defer cancel()
-	q.Service = name
+	q.Service, q.missed = name, old.missed(&q)
 	res := h.compute(ctx, deadline.Detach(ctx), &q, func(view.Subject) {})
 	res.body = nil // no request reads it
 	for _, v := range variantsOf(q, res) {
@@ -224,6 +227,22 @@ func (h *Handler) computeListed(ctx context.Context, q question, name string) *r
 		})
 	}
 	return res
+}
+
+// missed returns the lookups in remote datacenters that have just failed for res or its variants. res may be nil.
+func (res *result) missed(q *question) (out []lookup) {
+	if res == nil {
+		return nil
+	}
+	for _, l := range res.lookups {
+		if l.err != nil && !q.isLocal(l.datacenter) && time.Since(l.ended) < lookupTimeout {
+			out = append(out, l)
+		}
+	}
+	for _, v := range res.variants {
+		out = append(out, v.missed(q)...)
+	}
+	return out
 }
 
 // variantsOf returns the other questions that Traefik may ask about a name, by its listed tags. Their answers can change or fail

@@ -216,3 +216,28 @@ func TestFrozenAgentRefusesNobody(t *testing.T) {
 		}
 	})
 }
+
+func TestListWaitsOnceForFrozenTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		l.h.followed.limit = 100
+		l.add("dc1", 1, "a", status(catalog.Critical))
+		l.add("dc2", 2, "a")
+		l.steer("dc1", &catalog.Policy{Own: true, Failover: []string{"dc2"}})
+		l.locked(func() { l.frozen = "dc2" })
+		l.list(t.Context(), "")
+		for n := range 10 {
+			name := fmt.Sprint("new", n)
+			time.Sleep(recheck)
+			l.add("dc1", 10+n, "a", named(name))
+			began := time.Now()
+			if l.list(t.Context(), ""); time.Since(began) > 0 || len(l.results()[name].entries) != 1 {
+				t.Fatalf("after %v, %s has the entries %v; want one at once", time.Since(began), name, l.results()[name].entries)
+			}
+		}
+		l.locked(func() { l.frozen = "" })
+		if l.list(t.Context(), ""); len(l.results()["web"].entries) != 1 {
+			t.Errorf("web has the entries %v after its target has arrived, want one", l.results()["web"].entries)
+		}
+	})
+}

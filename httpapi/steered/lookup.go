@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
@@ -21,6 +22,7 @@ type lookup struct {
 	state view.State
 	err   error
 	who   *acl.Principal // nil without ACLs
+	ended time.Time
 
 	filtered bool // ACLs hide at least part of found from the token
 }
@@ -74,7 +76,14 @@ func (h *Handler) find(ctx context.Context, q *question, datacenter, service str
 		}
 		defer h.followed.note(&l)
 	}
+	if slices.ContainsFunc(q.missed, func(o lookup) bool { return o.isOf(steer.Target{Datacenter: l.datacenter, Service: service}) }) {
+		// All names of the list would wait for it once more. It is being fetched, and its arrival wakes the list.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		cancel()
+	}
 	l.found, l.state, l.err = find(ctx, datacenter, service)
+	l.ended = time.Now()
 	// After an error, a template would keep its failed instances for as long as a standby datacenter is down.
 	if absent, ok := errors.AsType[*view.WasAbsentError](l.err); ok && q.Form != Shares {
 		l.state.Stale, l.state.Age, l.err = true, absent.Age, nil

@@ -52,6 +52,7 @@ type question struct {
 	translator edge.Translator
 	key        digest
 	reader     *acl.Principal // replaces Token in the questions of a listing
+	missed     []lookup       // the lookups of a listed name that have just failed; see Handler.find
 
 	// Filter is compiled for the type that the route returns on the ordinary ports.
 	filter      *filter.Filter[*catalog.Instance]
