@@ -7,6 +7,7 @@ import (
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/browse"
 	"consul.internal/dnsserver/distances"
+	"consul.internal/dnsserver/prepared"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/dnsserver/transfer"
 	"consul.internal/internal/version"
@@ -24,12 +25,16 @@ func (d *Daemon) dnsDeps(ctx context.Context) dnsserver.Deps {
 	d.wg.Go(func() { near.Run(ctx) })
 	deps := dnsserver.Deps{
 		Source: d.views.all, Lookups: d.lookups, Logger: d.log.Named("dns"),
-		Metrics: d.opts.Metrics, Execute: d.views.queries.Execute, Datacenters: d.pools.CurrentRoster(d.hasLeader()),
+		Metrics: d.opts.Metrics, Datacenters: d.pools.CurrentRoster(d.hasLeader()),
 		Near: near.ByNode, Clock: d.opts.Clock, Sockets: d.opts.Sockets, Loaded: d.views.loaded,
 		Services: browse.New(d.caller, d.tokens.DNS).List, TLS: d.tls.HTTPS.Server("dot"), Transfer: d.transfers,
 		Identity: d.settings.Node.Name, Version: "consul " + version.Version, Caller: d.caller, Audit: d.audit,
 		PackedBytes: d.plan.PackedAnswers,
 	}
+	queries := &prepared.Pushed{
+		Datacenter: d.settings.Node.Datacenter, Views: d.views.all, Datacenters: deps.Datacenters, AtServers: d.views.queries,
+	}
+	deps.Execute = queries.Execute
 	preloader := resolve.NewPreloader(d.views.all, resolve.Name{
 		Client: steer.Client{Datacenter: d.settings.Node.Datacenter}, Datacenters: deps.Datacenters,
 	})

@@ -51,7 +51,7 @@ func (d *Daemon) mirrorRole() datacenters.Agent {
 	role := datacenters.Agent{Server: s.Server.Enabled, ACL: s.ACL.Enabled, Token: d.tokens.DNS, LostAfter: s.Federation.LostAfter}
 	role.Bytes = d.plan.Names
 	if role.Server {
-		role.MayShare, role.Blocked = d.srv.MayShare, d.srv.Blocked
+		role.MayShare, role.ReadsQueries, role.Blocked = d.srv.MayShare, d.srv.ReadsQueries, d.srv.Blocked
 	}
 	return role
 }

@@ -217,6 +217,9 @@ func (u *update) publish(index uint64) {
 	}
 	for s, d := range u.documents {
 		old := u.d.documents.load(s)
+		if d == nil && old == nil && s.Kind == KindQueries { // there are too many to push
+			continue
+		}
 		if d == nil {
 			u.d.documents.delete(s)
 		} else {

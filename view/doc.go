@@ -1,6 +1,38 @@
 // Package view keeps a datacenter's catalog in memory, indexed for DNS lookups. Readers get immutable values and never wait for a
 // writer.
 //
+// # Current, stale or missing
+//
+// A lookup in a Mirror ends in an answer, a denial or an error. The first two are current or stale, and DNS turns
+// the error into SERVFAIL.
+//
+// Age. A value is as old as its last confirmation, which is the event that delivered it, or a later heartbeat of the same session. Both
+// carry the time since the server has heard from its leader, and the delays of relays and of the path count too. The value is stale
+// when it is older than 2 s. So a name turns stale 2 s after its server has gone silent or lost its leader, and not when the connection
+// breaks. A new session confirms a value only after it has answered for that name. A value from disk has its saved age. A stale value
+// is served for ever, unless the operator has set a limit. Within one history, a name never returns to an older value.
+//
+// A subscribed name is answered from memory without a wait, however old it is. A name that was idle for ten minutes keeps its value
+// but loses its subscription. Its next lookup subscribes again and waits like a first one, and gets the old value if that fails.
+//
+// A first lookup asks the server, and waits 100 ms for a name of the own datacenter, or 450 ms for a remote name or a far server. A
+// client agent's server answers a remote name from its own memory or full copy, without crossing the WAN. If no answer comes, the
+// agent's full copy gives its last known one. A client agent has such a copy of its own datacenter only, and a server has one of each
+// remote datacenter. Otherwise the lookup fails, and the agent goes on fetching the name. In a lost datacenter (see judge), a lookup
+// waits only for a server that is connected.
+//
+// A denial needs proof. The name index lists all names, and denies the others while it is current. A few misses a second still ask
+// the server, because the name may be new, unless the round trip exceeds the wait. Without a session, the full copy denies a name
+// of the own datacenter, as stale. A remote name is not denied then: it may have been registered since, so the lookup fails.
+//
+// Refusals and new clusters. If the servers refuse the token, the mirror deletes its names, and lookups fail. If they form a new cluster
+// that lacks a name, the mirror keeps that name as stale while a restore may come; see restoreWindow.
+//
+// Prepared queries have no freshness of their own. Every mirror follows the list of their definitions. A query is stale if that list or
+// a service that it has read is, and fails if it needs a service that is missing.
+//
+// # Parts
+//
 // A Directory holds every name. A single writer applies batches of catalog changes in order, and each batch replaces only the names
 // that it changes.
 //

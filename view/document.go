@@ -23,7 +23,7 @@ func PolicySubject(service string) Subject { return Subject{KindPolicy, catalog.
 // isDocument reports whether subscriptions of kind k carry a changefeed.Document.
 func (k Kind) isDocument() bool {
 	switch k {
-	case KindPolicy, KindOwner, KindZones, KindZone:
+	case KindPolicy, KindOwner, KindZones, KindZone, KindQueries:
 		return true
 	}
 	return false
@@ -44,6 +44,8 @@ func documentSubject(d *changefeed.Document) Subject {
 		return ZonesSubject()
 	case d.Zone != nil && *d == changefeed.Document{Zone: d.Zone}:
 		return ZoneSubject(d.Zone.Name)
+	case d.Queries != nil && *d == changefeed.Document{Queries: d.Queries}:
+		return QueriesSubject()
 	}
 	return Subject{}
 }
@@ -58,6 +60,8 @@ func (f *Filter) document(d *changefeed.Document) *changefeed.Document {
 		return d
 	case d.Zones != nil:
 		return f.zones(d)
+	case d.Queries != nil && f.allowsAll() && !f.HidesQueries:
+		return d
 	case d.Zone != nil && (f.Zone == nil || f.Zone(d.Zone.Name)):
 		return d
 	}
@@ -79,7 +83,7 @@ func (f *Filter) policy(d *changefeed.Document) *changefeed.Document {
 }
 
 // mayRelay reports whether a Relay may serve subscriptions of kind k. A Relay serves only data covered by the right to read all
-// services and nodes, which excludes intentions and DNS zones.
+// services and nodes, which excludes intentions and DNS zones. It checks the right to read prepared queries by itself.
 func (k Kind) mayRelay() bool { return k != KindPolicy && !k.isZone() }
 
 // Document looks up a document. An empty datacenter means the local one.

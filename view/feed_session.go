@@ -402,7 +402,7 @@ func (s *feedSession) answer(sub *feedSubscription) *reply {
 func (s *feedSession) mustForget(sub *feedSubscription) bool {
 	dir := s.feed.dir
 	switch {
-	case sub.subject.Kind == KindZones: // the subscriber gets a filtered or empty list instead
+	case sub.subject.Kind == KindZones, sub.subject.Kind == KindQueries: // the subscriber gets a filtered or empty list instead
 		return false
 	case sub.filter.allowsAll() && sub.subject.Kind != KindZone:
 		return false

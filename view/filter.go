@@ -24,6 +24,8 @@ type Filter struct {
 	// HidesForwarded hides the forwarded DNS zones. It is set for an anonymous caller that may not read any service. It is ignored
 	// if Zone is nil.
 	HidesForwarded bool
+	// HidesQueries is set unless all prepared queries may be read.
+	HidesQueries bool
 	// DefaultDeny is set if the default ACL policy is "deny".
 	DefaultDeny bool
 	// Rules identifies the rights: filters with equal Rules allow the same names.

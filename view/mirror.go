@@ -54,6 +54,7 @@ type Mirror struct {
 	entries    entryTable    // the names that were looked up
 	index      nameIndex     // which names exist
 	zones      zoneFollower  // the list of DNS zones
+	queries    queryFollower // the list of prepared queries
 	full       fullCopy      // all names, for outages and first lookups
 	restore    restoreWindow // how long a replaced cluster's names count
 	kept       keptNames     // those names
@@ -125,6 +126,7 @@ func (m *Mirror) assemble() {
 		upstream: &m.upstream, index: &m.index, full: &m.full, judge: &m.judge, onRefused: m.zones.keepLast,
 	})
 	m.zones = zoneFollower{enabled: cfg.Zones, lostToken: deps.LostToken, entries: &m.entries, full: &m.full, restore: &m.restore}
+	m.queries = queryFollower{enabled: cfg.Queries, entries: &m.entries}
 	m.kept = keptNames{
 		mu: &m.mu, datacenter: cfg.Datacenter, zonesPending: deps.ZonesPending, log: deps.Logger,
 		restore: &m.restore, entries: &m.entries, upstream: &m.upstream,
@@ -134,6 +136,7 @@ func (m *Mirror) assemble() {
 		mu: &m.mu, cfg: cfg, deps: deps, doubts: m.connector.doubts,
 		upstream: &m.upstream, entries: &m.entries, index: &m.index, zones: &m.zones, full: &m.full, restore: &m.restore, kept: &m.kept,
 		downstream: &m.downstream, reach: &m.reach, judge: &m.judge, distance: &m.distance, confirm: &m.confirm,
+		queries: &m.queries,
 	}
 	m.connector = connector{
 		cfg: cfg, source: deps.Source, members: deps.Members, clock: deps.Clock, log: deps.Logger,
@@ -154,6 +157,7 @@ func (m *Mirror) Open(context.Context) error {
 	m.restore.loaded = m.upstream.floor
 	m.restore.noteAccepted(m.upstream.floor.Cluster)
 	m.zones.subscribe()
+	m.queries.subscribe()
 	m.zones.hadZones = true
 	m.zones.followList()
 	m.mu.Unlock()

@@ -18,6 +18,8 @@ type MirrorConfig struct {
 	// MayShare reports whether data read with the mirror's ACL token may be relayed to a subscriber
 	// that uses a different token. Errors have the same meaning as for FilterFunc. Optional.
 	MayShare func(ctx context.Context, datacenter, own, subscriber string) (bool, error)
+	// ReadsQueries reports whether such a subscriber may also have the list of prepared queries. Optional.
+	ReadsQueries func(ctx context.Context, datacenter, subscriber string) bool
 	// Blocked returns an error if the relay's datacenter has blocked a token. It must not wait. Optional.
 	Blocked    func(secret string) error
 	Wait       time.Duration // how long a lookup waits for a name that is not known yet; longer if the server is far away
@@ -38,8 +40,8 @@ type MirrorConfig struct {
 	// Relayed is set if the mirror receives a remote datacenter's names through the local servers. While no local server is
 	// reachable, the mirror cannot tell whether the remote datacenter is up.
 	Relayed bool
-	// Zones makes the mirror subscribe to the list of DNS zones.
-	Zones bool
+	// Zones and Queries make the mirror subscribe to the lists of DNS zones and of prepared queries.
+	Zones, Queries bool
 }
 
 // remote reports whether the mirrored datacenter is not the agent's own.

@@ -161,7 +161,7 @@ func (m *Mirror) query(ctx context.Context, s Subject) (*value, error) {
 	}
 	if m.indexDenies(s, hash) {
 		now := time.Now()
-		if !m.upstream.connected() || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {
+		if !m.upstream.connected() || m.upstream.outOfReach() || !m.confirm.mayAsk(hash, now) || IsNoWait(ctx) {
 			return m.index.absent, nil
 		}
 		m.confirm.note(hash, now)

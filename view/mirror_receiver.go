@@ -29,6 +29,7 @@ type receiver struct {
 	entries    *entryTable
 	index      *nameIndex
 	zones      *zoneFollower
+	queries    *queryFollower
 	full       *fullCopy
 	restore    *restoreWindow
 	kept       *keptNames
@@ -54,8 +55,10 @@ func (r *receiver) attach(peer Peer) *serverSession {
 	r.returning.begin()
 	r.judge.noteSession(peer.Trip.Slack())
 	r.downstream.newSession()
-	if e := r.zones.list.Load(); e != nil && e.value.Load() == nil {
-		r.upstream.resubscribe(e)
+	for _, e := range []*entry{r.zones.list.Load(), r.queries.list} {
+		if e != nil && e.value.Load() == nil {
+			r.upstream.resubscribe(e)
+		}
 	}
 	r.upstream.resubscribe(r.index.entry)
 	for e := range r.entries.pending {
@@ -97,6 +100,14 @@ func (r *receiver) deactivate() {
 func (r *receiver) nextAsk() (Ask, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	a, ok := r.dequeueAsk()
+	if session := r.upstream.session.Load(); a.Subject == QueriesSubject() && session != nil && session.noQueries {
+		a.Subject = noQueriesSubject()
+	}
+	return a, ok
+}
+
+func (r *receiver) dequeueAsk() (Ask, bool) {
 	if r.upstream.held != nil {
 		return r.upstream.nextHeldAsk()
 	}
@@ -110,6 +121,7 @@ func (r *receiver) nextAsk() (Ask, bool) {
 	if r.measures(e) {
 		e.asked = time.Now()
 	}
+	e.floor = r.firstFloor(e)
 	a := Ask{Subject: e.subject, Secret: r.upstream.secret, Seq: e.seq, Hurry: e.noWait}
 	switch e {
 	case r.reach.entry:
@@ -125,9 +137,25 @@ func (r *receiver) nextAsk() (Ask, bool) {
 		}
 	}
 	if a.From == (Position{}) {
-		a.From, a.Whole = r.upstream.floor, true
+		a.From, a.Whole = e.floor, true
 	}
 	return a, true
+}
+
+// firstFloor returns the position that the first answer for e must have reached.
+//
+// In the own datacenter, that is all that the mirror has seen (G9). No promise orders two names of a remote datacenter, and a relay
+// needs a heartbeat from there to prove that an unchanged name is as new as a changed one. So a remote answer need only be as new as
+// what the mirror may have said about the same name: in an earlier session, from a removed entry, or from the name index.
+func (r *receiver) firstFloor(e *entry) Position {
+	u := r.upstream
+	if !r.cfg.remote() || !u.opening.sameLife(u.floor) || r.index.lacked(e.subject.hash(), nil) {
+		return u.floor
+	}
+	if u.opening.before(r.index.dropped) {
+		return r.index.dropped
+	}
+	return u.opening
 }
 
 // measures reports whether the subscription request (Ask) for the entry e can measure the round trip to the server. Requests for

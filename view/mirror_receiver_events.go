@@ -46,6 +46,9 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 	if e.Seq != 0 && e.Seq == r.full.seq {
 		return nil, r.full.handle(session, e, asOf)
 	}
+	if session.noQueries && e.Subject == noQueriesSubject() {
+		e.Subject = QueriesSubject()
+	}
 	en := r.entries.bySubject[e.Subject]
 	if e.Subject.Kind == KindIndex {
 		en = r.index.entry
@@ -62,7 +65,7 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 	}
 	en.noWait = false
 	if e.Unknown {
-		en.wake()
+		r.handleUnknown(en)
 		return nil, nil
 	}
 	if e.End != EndUnavailable {
@@ -143,6 +146,14 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 	return r.entries.setValue(en, old, now), nil
 }
 
+// handleUnknown wakes the lookups of a name for which the relay has no answer in time. If the name index lacks it, they stop waiting.
+func (r *receiver) handleUnknown(e *entry) {
+	if !e.builtin && e.pins == 0 && e.value.Load() == nil && r.index.lacks(e.subject.hash(), e) && !e.subject.Kind.isZone() {
+		r.entries.remove(e, r.entries.errUnknown(e.subject, "no server has it"))
+	}
+	e.wake()
+}
+
 // noteReply records that the server has answered e's Ask. Any answer shows that the server is able to resolve the ACL token.
 func (r *receiver) noteReply(session *serverSession, e *entry, refused bool) {
 	if !e.asked.IsZero() {
@@ -208,12 +219,18 @@ func (r *receiver) handleHeartbeat(session *serverSession, t Position, leaderAge
 		r.confirm.disabled.Store(r.deps.Members() <= nameBurst)
 	}
 	r.upstream.floor.raise(t)
+	if !r.upstream.opening.sameLife(r.upstream.floor) {
+		r.upstream.opening = r.upstream.floor
+	}
 	r.downstream.heartbeat(first)
 	if session.serves {
 		r.downstream.refreshStale(r.deps.Clock.Now(), asOf)
 	}
 	if time.Since(r.zones.asked) >= zonesRetry {
 		r.zones.subscribe()
+	}
+	if time.Since(r.queries.asked) >= zonesRetry {
+		r.queries.subscribe()
 	}
 	r.retryToken()
 	if first {

@@ -87,6 +87,9 @@ func (r *refresh) step() bool {
 		if r.upstream.connected() && !r.reached(r.upstream.floor) {
 			return false
 		}
+		if want := Position(r.change.Position); r.upstream.opening.before(want) && r.reached(r.upstream.floor) {
+			r.upstream.opening = want // the names that are first looked up later must have the change too
+		}
 		r.search()
 	}
 	r.lagging = slices.DeleteFunc(r.lagging, func(s Subject) bool { return !r.entryLags(s) && !r.fullLags(s) })

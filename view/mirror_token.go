@@ -94,6 +94,7 @@ func (m *Mirror) SetToken(t Token) bool {
 		m.full.plan(0)
 	}
 	m.zones.subscribe()
+	m.queries.subscribe()
 	return false
 }
 
@@ -117,6 +118,7 @@ func (m *Mirror) SetSecret(secret string) bool {
 	m.full.plan(0)
 	m.upstream.resubscribe(m.index.entry)
 	m.zones.subscribe()
+	m.queries.subscribe()
 	m.index.publish()
 	return true
 }

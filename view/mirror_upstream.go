@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/internal/notify"
+	"consul.internal/internal/roundtrip"
 )
 
 // serverSession is the state of a session with a server. Values keep referring to it after it
@@ -17,13 +18,15 @@ type serverSession struct {
 	peer      string                    // human-readable description of the server
 	via       Via                       // the relay, unless the session is direct
 	opened    time.Time
-	handshake time.Duration // how long this server took to accept the session; 0 if unknown
-	doubt     chan struct{} // wakes connector.search if the names are still stale after a heartbeat; capacity 1
-	serves    bool          // the server has answered an Ask; guarded by the mirror's mu
-	accepts   bool          // the server has accepted the token of an Ask; guarded by the mirror's mu
-	unfit     atomic.Bool   // the server is a relay that refuses to serve names to the mirror's token
-	ping      chan struct{} // signals that a heartbeat is wanted now; capacity 1
-	pinged    Position      // upstream.floor when ping was last signaled; guarded by the mirror's mu
+	handshake time.Duration       // how long this server took to accept the session; 0 if unknown
+	trip      *roundtrip.Estimate // nil unless the server is in another datacenter
+	doubt     chan struct{}       // wakes connector.search if the names are still stale after a heartbeat; capacity 1
+	noQueries bool                // Peer.NoQueries
+	serves    bool                // the server has answered an Ask; guarded by the mirror's mu
+	accepts   bool                // the server has accepted the token of an Ask; guarded by the mirror's mu
+	unfit     atomic.Bool         // the server is a relay that refuses to serve names to the mirror's token
+	ping      chan struct{}       // signals that a heartbeat is wanted now; capacity 1
+	pinged    Position            // upstream.floor when ping was last signaled; guarded by the mirror's mu
 }
 
 type heartbeat struct {
@@ -45,6 +48,7 @@ type upstream struct {
 	secret  string    // the ACL token of all Asks
 	renewed time.Time // when the token last got a new secret
 	floor   Position  // highest position seen from any server; see entry.floor
+	opening Position  // the floor when the session or its epoch began; see receiver.firstFloor
 	// awaited is set to floor when a server fails to reach that position even though it has a leader. It is cleared once any server
 	// reaches the position.
 	awaited Position
@@ -67,9 +71,9 @@ func newUpstream(secret string) upstream {
 func (u *upstream) activate(peer Peer) *serverSession {
 	session := &serverSession{
 		detour: peer.Detour(), peer: peer.Description, handshake: peer.Handshake, opened: time.Now(), doubt: make(chan struct{}, 1),
-		via: peer.Via, ping: make(chan struct{}, 1),
+		trip: peer.Trip, noQueries: peer.NoQueries, via: peer.Via, ping: make(chan struct{}, 1),
 	}
-	session.id = rand.Uint64() | 1
+	session.id, u.opening = rand.Uint64()|1, u.floor
 	u.outbox, u.delayed = nil, nil
 	clear(u.single)
 	u.session.Store(session)
@@ -112,6 +116,12 @@ func (u *upstream) cluster() string {
 func (u *upstream) isNarrow() bool {
 	session := u.session.Load()
 	return session != nil && session.unfit.Load()
+}
+
+// outOfReach reports whether a reply of the active session's server takes longer than any lookup waits.
+func (u *upstream) outOfReach() bool {
+	session := u.session.Load()
+	return session != nil && roundtrip.Near+session.trip.Excess() >= maxWait
 }
 
 // behind reports whether the servers have older data than the mirror has seen.
@@ -173,7 +183,7 @@ func (u *upstream) dequeue() (next *entry, stop bool) {
 		}
 		switch {
 		case subscribed && e.seq == 0: // replaces an earlier subscription too
-			e.seq, e.stop, e.asked, e.floor = u.nextSeq(), false, time.Time{}, u.floor
+			e.seq, e.stop, e.asked = u.nextSeq(), false, time.Time{}
 			return e, false
 		case !subscribed && e.stop:
 			e.stop = false

@@ -36,6 +36,9 @@ func (s *relaySession) Send(a Ask) error {
 	var refusal *Event
 	if !a.Stop && !a.More {
 		refusal = m.downstream.refusal(s.ctx, a.Secret)
+		if refusal == nil && a.Subject == QueriesSubject() {
+			refusal = m.downstream.queriesRefusal(s.ctx, a.Secret)
+		}
 	}
 	if _, open := m.downstream.sessions[s]; !open {
 		return s.cause()
@@ -96,7 +99,8 @@ func (s *relaySession) Send(a Ask) error {
 	if v := sub.value(); doubted && (v == nil || !m.upstream.current(v)) {
 		sub.doubt()
 	}
-	if a.Hurry && sub.entry != nil && s.current(sub, m.deps.Clock.Now()) == nil && len(s.ends) < maxEnds/2 {
+	hurry := a.Hurry || (m.upstream.outOfReach() && a.Subject != QueriesSubject() && m.index.lacks(a.Subject.hash(), nil))
+	if hurry && sub.entry != nil && s.current(sub, m.deps.Clock.Now()) == nil && len(s.ends) < maxEnds/2 {
 		return s.end(Event{Subject: a.Subject, Seq: a.Seq, Unknown: true})
 	}
 	return nil

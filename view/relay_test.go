@@ -497,7 +497,8 @@ func TestRelayCatchesUp(t *testing.T) {
 		upstream := newMirror(t, source, remote)
 		ask(t, upstream, "db")
 		rs := &relays{list: []*view.Relay{view.NewRelay(upstream, view.DefaultFeedConfig())}}
-		agents := []*view.Mirror{newMirror(t, rs, remote), newMirror(t, rs, remote)}
+		strict := func(c *view.MirrorConfig, _ *view.MirrorDeps) { c.LostAfter = 0 } // the floor rises, as after a change of server
+		agents := []*view.Mirror{newMirror(t, rs, remote, strict), newMirror(t, rs, remote, strict)}
 		for _, m := range agents {
 			ask(t, m, "web")
 		}

@@ -3,6 +3,7 @@ package view
 import (
 	"context"
 	"errors"
+	"slices"
 )
 
 // ErrServerToken is returned by MirrorConfig.MayShare if the relay's own token is at fault. The subscriber then keeps its cached
@@ -53,6 +54,11 @@ func (r *Relay) Reauthorize(ctx context.Context) {
 	}
 	for secret, all := range bySecret {
 		why := m.downstream.refusal(ctx, secret)
+		if why == nil {
+			if all = slices.DeleteFunc(all, func(sub *relaySubscription) bool { return sub.subject != QueriesSubject() }); len(all) > 0 {
+				why = m.downstream.queriesRefusal(ctx, secret)
+			}
+		}
 		if why == nil {
 			continue
 		}

@@ -86,3 +86,15 @@ func Redirect(from, to catalog.Target) catalog.Target {
 	}
 	return next
 }
+
+// Registered returns what a prepared query selects from. s may be nil.
+func (s *Service) Registered(datacenter string) steer.Registered {
+	r := steer.Registered{Datacenter: datacenter}
+	if s != nil {
+		r.Instances = s.Instances
+	}
+	if s != nil && s.Rules != nil {
+		r.Policy, r.Drains = s.Rules.Policy, s.Rules.Drains
+	}
+	return r
+}

@@ -31,6 +31,7 @@ const (
 	KindFull      // a full copy of all names; see session_full.go
 	KindZones     // the list of DNS zones
 	KindZone      // a DNS zone; see document_zones.go
+	KindQueries   // the list of prepared queries; see document_queries.go
 )
 
 // These kinds appear only in OnChange callbacks, never in subscriptions; see RecordSubject and SerialSubject.
@@ -61,6 +62,8 @@ func (k Kind) String() string {
 		return "list of DNS zones"
 	case KindZone:
 		return "DNS zone"
+	case KindQueries:
+		return "list of prepared queries"
 	}
 	return "kind " + strconv.Itoa(int(k))
 }
@@ -68,7 +71,7 @@ func (k Kind) String() string {
 // Subject identifies something that an agent can subscribe to.
 type Subject struct {
 	Kind Kind
-	Name string // case-folded name, or IP address in text form; empty for KindIndex, KindFull and KindZones
+	Name string // case-folded name, or IP address in text form; empty for the lists and KindFull
 }
 
 func (s Subject) String() string { return s.Kind.String() + " " + s.Name }
@@ -85,7 +88,7 @@ func (s Subject) Valid() bool {
 	case KindAddress:
 		a, ok := parseAddr(s.Name)
 		return ok && a.String() == s.Name
-	case KindIndex, KindFull, KindZones:
+	case KindIndex, KindFull, KindZones, KindQueries:
 		return s.Name == ""
 	}
 	return false
@@ -187,7 +190,8 @@ type Event struct {
 	Refused string `cbor:",omitempty"`
 	// Delay is how long the event has waited in the connection, as far as the receiving Session can tell.
 	Delay time.Duration `cbor:"-"`
-	// Unknown is set in reply to Ask.Hurry if the relay has no answer in memory. The event has no content.
+	// Unknown is set if the relay has no answer in memory, in reply to Ask.Hurry, or for a name that the index of a far datacenter
+	// lacks. The event has no content.
 	Unknown bool `cbor:",omitempty"`
 	// Filtered is set for KindZones if the token may not read all DNS zones, so that the list may be incomplete.
 	Filtered bool `cbor:",omitempty"`
@@ -254,6 +258,7 @@ type Peer struct {
 	Via         Via           // identifies the relay, if Relayed is set
 	Limit       Detour        // longest relay chain that the relay itself may use for this session
 	Handshake   time.Duration // how long the server took to accept the session
+	NoQueries   bool          // the server does not know KindQueries
 	// Trip is the round trip to a server of a remote datacenter. It is nil for any other.
 	Trip *roundtrip.Estimate
 	// Others returns the other servers that can serve the datacenter, the most promising first. Optional.

@@ -1,6 +1,5 @@
-// Package prepared caches the results of prepared queries for DNS. It watches queries that are in
-// use so that they can be answered from memory, and keeps the last known results to serve when
-// no server is reachable.
+// Package prepared executes prepared queries for DNS.
 //
-// Queries are executed by a Fetch function, which Servers provides.
+// Pushed executes most of them on the agent's views. The servers execute the others through a Fetch function, which Servers provides.
+// A Cache watches those results while they are in use, and keeps the last known ones for an outage.
 package prepared

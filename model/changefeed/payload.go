@@ -7,6 +7,7 @@ import (
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
+	"consul.internal/model/query"
 )
 
 // Mesh holds what proxies need to reach a service, other than its instances.
@@ -21,10 +22,11 @@ type Mesh struct {
 // Document is a value that servers push to agents, and that each update replaces entirely. Exactly one field is set. Each field
 // corresponds to a view.Kind.
 type Document struct {
-	Policy *Policy       `cbor:",omitempty"`
-	Owner  *Owner        `cbor:",omitempty"`
-	Zones  *dnszone.List `cbor:",omitempty"`
-	Zone   *dnszone.Zone `cbor:"-"` // never encoded; zones are sent as ZonePatch changes
+	Policy  *Policy       `cbor:",omitempty"`
+	Owner   *Owner        `cbor:",omitempty"`
+	Zones   *dnszone.List `cbor:",omitempty"`
+	Queries *query.List   `cbor:",omitempty"`
+	Zone    *dnszone.Zone `cbor:"-"` // never encoded; zones are sent as ZonePatch changes
 }
 
 // Policy holds the config entries for the proxies of one service, or of catalog.AllServices. Every mesh service has a Policy, even

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
@@ -14,8 +15,33 @@ import (
 
 // TemplateInput supplies the values that Render substitutes into a template.
 type TemplateInput struct {
-	Name    string // requested name, in the case the client used
-	Segment string // network segment of the agent; always ""
+	Name    string   // requested name, in the case the client used
+	Segment string   // network segment of the agent; always ""
+	Regexps *Regexps // optional
+}
+
+// Regexps remembers compiled regular expressions. The zero value and nil are ready for use. It is safe for concurrent use.
+type Regexps struct {
+	mu       sync.Mutex
+	compiled map[string]*regexp.Regexp
+}
+
+func (r *Regexps) compile(text string) (re *regexp.Regexp, err error) {
+	const most = 256
+	if r == nil {
+		return regexp.Compile(text)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if re = r.compiled[text]; re != nil {
+		return re, nil
+	}
+	if r.compiled == nil || len(r.compiled) >= most {
+		r.compiled = map[string]*regexp.Regexp{}
+	}
+	re, err = regexp.Compile(text)
+	r.compiled[text] = re
+	return re, err
 }
 
 // Compile returns an error if the query is a template that cannot be rendered.
@@ -37,7 +63,7 @@ func (q *Query) Render(a TemplateInput) (*Query, error) {
 		v.suffix = a.Name[len(q.Name):]
 	}
 	if q.Template.Regexp != "" {
-		re, err := regexp.Compile(q.Template.Regexp)
+		re, err := a.Regexps.compile(q.Template.Regexp)
 		if err != nil {
 			return nil, fault.Newf(fault.Invalid, "Bad Regexp: %w", err)
 		}

@@ -38,6 +38,7 @@ type Session struct {
 	answering atomic.Int32
 	life      context.Context // of the answers
 	end       context.CancelFunc
+	peer      view.Peer
 
 	mu       sync.Mutex // guards the fields below
 	out      []byte     // frames waiting to be sent
@@ -112,6 +113,7 @@ func (s *Session) handshake(h hello) error {
 	if a.Version < minVersion || (h.Shared && !a.Shared) {
 		return ErrOldServer
 	}
+	s.peer.NoQueries = !a.Queries
 	s.clock = newSenderClock(min(time.Since(began), maxRoundTrip+s.trip.Excess()), a.Probes)
 	return nil
 }
@@ -167,7 +169,7 @@ func (s *Session) Send(a view.Ask) error { return s.send(a) }
 func (s *Session) Ping() error { return s.write(make([]byte, lengthSize)) }
 
 // Peer returns the zero value, because only the dialer knows the server.
-func (s *Session) Peer() view.Peer { return view.Peer{} }
+func (s *Session) Peer() view.Peer { return s.peer }
 
 // Responsive always reports false, because a Session has no sign of life from the server beyond its own events. Only a connection
 // shared by several sessions provides such a sign.

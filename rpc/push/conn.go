@@ -56,7 +56,7 @@ func (c *conn) run() error {
 		c.greeted = time.Now()
 	}
 	if h.Shared {
-		if err := c.answerHello(answer{Version: version, Shared: true, Full: true, Probes: true}); err != nil {
+		if err := c.answerHello(answer{Version: version, Shared: true, Full: true, Probes: true, Queries: true}); err != nil {
 			return err
 		}
 		c.node = h.Node

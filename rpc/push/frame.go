@@ -49,11 +49,12 @@ type answer struct {
 	Full    bool          `cbor:",omitempty"` // always set: agents up to 0.6.0 otherwise keep no full copy
 	Zones   bool          `cbor:",omitempty"` // likewise, or they do not wait for the list of DNS zones
 	Probes  bool          `cbor:",omitempty"` // the server answers the probes of clock.go
+	Queries bool          `cbor:",omitempty"` // the server knows view.KindQueries
 }
 
 // answerOf returns the answer that refuses a session with err, or accepts it if err is nil.
 func answerOf(err error) answer {
-	a := answer{Version: version, Full: true, Zones: true, Probes: true}
+	a := answer{Version: version, Full: true, Zones: true, Probes: true, Queries: true}
 	if err != nil {
 		a.Kind, a.Error, a.Relayed = string(fault.Of(err)), err.Error(), errors.Is(err, view.ErrRelayed)
 	}

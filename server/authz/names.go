@@ -2,6 +2,7 @@ package authz
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"consul.internal/acl"
@@ -25,6 +26,9 @@ func nameFilter(a *acl.Authorizer, rules string, anonymous bool) view.Filter {
 		f.Intentions = func(name string) bool {
 			return a.Allowed(acl.Intention, name, acl.Read) && (name == catalog.AllServices || a.Allowed(acl.Service, name, acl.Read))
 		}
+	}
+	if f.HidesQueries = !a.Under(acl.Query, "", acl.Read); f.HidesQueries {
+		f.Rules = rules
 	}
 	if !a.Under(acl.DNSZone, "", acl.Read) {
 		f.Rules = rules
@@ -107,6 +111,13 @@ func (r *Authorizer) MayShare(ctx context.Context, datacenter, own, subscriber s
 		return false, view.ErrServerToken
 	}
 	return ok && ownOK, nil
+}
+
+// ReadsQueries reports whether a subscriber for which MayShare holds may also read all prepared queries of that datacenter. While the
+// token is being looked up, it reports true, because another pass follows.
+func (r *Authorizer) ReadsQueries(ctx context.Context, datacenter, secret string) bool {
+	there, err := r.rightsIn(ctx, datacenter, secret)
+	return errors.Is(err, acl.ErrPending) || (there != nil && there.WithDefault(false).Under(acl.Query, "", acl.Read))
 }
 
 // readsAllIn reports whether a secret may read all services and nodes of a remote datacenter.

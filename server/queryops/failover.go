@@ -15,6 +15,7 @@ import (
 	"consul.internal/rpc"
 	"consul.internal/steer"
 	"consul.internal/view"
+	"consul.internal/view/resolve"
 )
 
 const (
@@ -40,22 +41,15 @@ func (s *Ops) failOver(ctx context.Context, q *query.Query, in *rpc.QueryExecute
 	if in.NoFailover {
 		return nil
 	}
-	datacenters := s.Roster(ctx)
-	plan := q.Service.Failover.Plan(s.Config.Datacenter, datacenters.All(), func(dc string) bool {
+	lost := func(dc string) bool {
 		st, _ := s.Names.State(ctx, dc) // st.Lost is valid even after an error
 		return st.Lost
+	}
+	lookups := resolve.Failover(ctx, &q.Service.Failover, s.Config.Datacenter, s.Roster, lost, func(ctx context.Context, dc string) steer.Target {
+		t := s.targetAt(ctx, dc, q, in)
+		t.Datacenter, t.Service = dc, q.Service.Service
+		return t
 	})
-	lookups := make([]steer.Lookup, len(plan))
-	for i, dc := range plan {
-		lookups[i] = func(ctx context.Context) steer.Target {
-			t := s.targetAt(ctx, dc, q, in)
-			t.Datacenter, t.Service = dc, q.Service.Service
-			return t
-		}
-	}
-	if datacenters.Partial {
-		lookups = append(lookups, view.Unlisted)
-	}
 	ctx, release := deadline.WithShare(ctx, failoverShare)
 	defer release()
 	ctx, cancel := rpc.WithTimeout(ctx, failoverTimeout)
@@ -153,13 +147,9 @@ func (s *Ops) targetInView(ctx context.Context, dc string, q *query.Query, in *r
 		lookUp = s.Names.Endpoints
 	}
 	svc, st, err := lookUp(ctx, dc, catalog.Fold(q.Service.Service))
-	var site steer.Site
-	if svc != nil {
-		site.Instances = selectShuffled(q, svc.Instances)
-	}
-	if svc != nil && svc.Rules != nil {
-		site.Drains = svc.Rules.Drains
-	}
+	there := svc.Registered(dc)
+	there.Policy = nil // that of the query's own datacenter applies
+	site := there.Select(&q.Service, time.Now(), false).Sites[0]
 	if !whole {
 		if site.Instances, _ = s.ReadableIn(ctx, dc, in.Token, site.Instances); len(site.Instances) == 0 {
 			// an error also yields no instances

@@ -3,10 +3,8 @@ package queryops
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"consul.internal/acl"
@@ -324,14 +322,9 @@ func (s *Ops) applied() query.Position {
 	return query.Position{Cluster: st.Cluster().ID, Index: max(st.Index(), st.Restored())}
 }
 
-// hasQueriesBelow reports whether a query that could answer the request's token has a DNS name below the requested one. The name
-// db._tcp is a parent of _primary.db._tcp, so a last label with an underscore is also tried without that label.
+// hasQueriesBelow reports whether a query that could answer the request's token has a DNS name below the requested one.
 func (s *Ops) hasQueriesBelow(ctx context.Context, in *rpc.QueryExecuteRequest) bool {
-	names := []string{in.Query}
-	if at := strings.LastIndexByte(in.Query, '.'); at > 0 && strings.HasPrefix(in.Query[at:], "._") {
-		names = append(names, in.Query[:at])
-	}
-	for _, name := range names {
+	for _, name := range query.Parents(in.Query) {
 		for q := range s.Store.State().Queries().Below(name) {
 			if q.Token != "" {
 				return true
@@ -381,38 +374,16 @@ func (s *Ops) readLocal(ws memdb.WatchSet, v *authz.Filter, out *rpc.QueryExecut
 	steered, policy, drains := s.CatalogState().Steering(ws, q.Service.Service)
 	out.Service, out.DNS, out.Datacenter = q.Service.Service, q.DNS, s.Config.Datacenter
 	instances = v.Instances(instances)
-	out.Instances, out.Sorted = s.sortNear(selectShuffled(q, instances), near)
-	out.Stale = catalog.AnyStale(instances)
-
-	home := steer.Site{Datacenter: s.Config.Datacenter, Instances: out.Instances}
-	if len(home.Instances) > 0 { // hide drains from a token that may read none of the instances
-		home.Drains = steer.InEffect(drains, time.Now(), spelled)
-	}
-	if policy = steer.QueryPolicy(policy); policy != nil && policy.SpillBelow+policy.MinHealthy > 0 {
-		home.Failing = failing(q, instances)
-	}
+	found := steer.Registered{Datacenter: s.Config.Datacenter, Instances: instances, Policy: policy, Drains: drains}.
+		Select(&q.Service, time.Now(), spelled)
+	home := &found.Sites[0]
+	home.Instances, found.Sorted = s.sortNear(home.Instances, near)
+	out.Instances, out.Sorted, out.Stale = home.Instances, found.Sorted, catalog.AnyStale(instances)
 	if len(home.Drains) > 0 {
-		drained := steer.Candidates{Sites: []steer.Site{home}}
+		drained := steer.Candidates{Sites: found.Sites}
 		_, out.Instances = drained.Draw(steer.Client{}, time.Now(), nil)
 	}
-	return max(index, steered), steer.Candidates{Policy: policy, Sites: []steer.Site{home}, Sorted: out.Sorted}
-}
-
-// failing returns the instances that would match q if they were healthy. Their checks are omitted.
-func failing(q *query.Query, instances []*catalog.Instance) (out []steer.Other) {
-	for _, i := range instances {
-		if q.Service.Describes(i) && !q.Service.Matches(i) {
-			out = append(out, steer.Other{Instance: &catalog.Instance{Node: i.Node, Service: i.Service}, Health: steer.HealthOf(i, true)})
-		}
-	}
-	return out
-}
-
-// selectShuffled returns the instances that match a query, in random order.
-func selectShuffled(q *query.Query, instances []*catalog.Instance) []*catalog.Instance {
-	kept := backend.Keep(instances, q.Service.Matches)
-	rand.Shuffle(len(kept), func(i, j int) { kept[i], kept[j] = kept[j], kept[i] })
-	return kept
+	return max(index, steered), found
 }
 
 // sortNode returns the node from which distances are measured for sorting, or "". The varies

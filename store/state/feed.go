@@ -63,6 +63,9 @@ func allChanges(tx *memdb.Txn) []changefeed.Change {
 	for r := range withPrefix[*virtualRow](tx, tableVirtual, primary, "") {
 		changes = append(changes, r.changes(rules)...)
 	}
+	if c := queriesChange(tx); c.Op == changefeed.DocumentSet {
+		changes = append(changes, c)
+	}
 	return appendAllZones(tx, changes)
 }
 

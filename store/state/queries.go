@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
+	"consul.internal/model/changefeed"
 	prepared "consul.internal/model/query"
 )
 
@@ -126,6 +127,7 @@ func (t QueryWriter) Put(in *prepared.Query, update bool) error {
 	}
 	t.put(tableQueries, queryKey(q.ID), q)
 	t.raise(keyQueries)
+	t.queriesChanged = true
 	return nil
 }
 
@@ -158,6 +160,7 @@ func (t QueryWriter) delete(q *prepared.Query) {
 	t.remove(tableQueries, queryKey(q.ID), q)
 	t.counts.queries--
 	t.raise(keyQueries)
+	t.queriesChanged = true
 }
 
 // MissingQuery returns the error for a change to a query that does not exist.
@@ -171,4 +174,12 @@ func (t QueryWriter) DeleteOfSession(session string) {
 	for _, q := range slices.Collect(matching[*prepared.Query](t.reader(tableQueries), tableQueries, bySession, key)) {
 		t.delete(q)
 	}
+}
+
+// queriesChange returns the change that gives the feed the list of prepared queries, or removes it.
+func queriesChange(tx *memdb.Txn) changefeed.Change {
+	if list := prepared.ListOf(withPrefix[*prepared.Query](tx, tableQueries, primary, "")); list != nil {
+		return changefeed.Change{Op: changefeed.DocumentSet, Document: &changefeed.Document{Queries: list}}
+	}
+	return changefeed.Change{Op: changefeed.DocumentGone, Document: &changefeed.Document{Queries: new(prepared.List)}}
 }

@@ -2,6 +2,9 @@ package state
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -171,5 +174,38 @@ func TestQueriesInSnapshot(t *testing.T) {
 	}
 	if _, q, _ := other.Queries().Find(nil, "web"); q == nil || q.Service.Service != "web" {
 		t.Errorf("restored %+v", q)
+	}
+}
+
+// TestPushedListFindsTheSame compares the list that agents search with the state's indexes.
+func TestPushedListFindsTheSame(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	name := func() (s string) {
+		for range r.IntN(5) {
+			s += []string{"a", "B", "b", ".", "._t"}[r.IntN(5)]
+		}
+		return s
+	}
+	for range 50 {
+		f := newFixture(t)
+		for n := range 10 {
+			create := []func(id, name string) *prepared.Query{definition, templateOf}[r.IntN(2)]
+			if err := f.putQuery(create(fmt.Sprint("id-", n), name()), false); err != nil && !errors.Is(err, fault.Conflict) {
+				t.Fatal(err)
+			}
+		}
+		list := queriesChange(f.read(nil)).Document.Queries
+		for range 100 {
+			asked := []string{name() + "a", name() + "._t", fmt.Sprint("ID-", r.IntN(12))}[r.IntN(3)]
+			_, want, wantByID := f.Queries().Find(nil, asked)
+			got, byID := list.Find(asked)
+			if (got == nil) != (want == nil) || byID != wantByID || (got != nil && got.Name != want.Name) {
+				t.Fatalf("%q finds %+v in the list, and %+v in the state", asked, got, want)
+			}
+			below := slices.ContainsFunc(prepared.Parents(asked), func(p string) bool { return len(slices.Collect(f.Queries().Below(p))) > 0 })
+			if list.HasBelow(asked) != below {
+				t.Fatalf("%q is a parent in the state: %t, but not so in %+v", asked, below, list)
+			}
+		}
 	}
 }

@@ -31,6 +31,7 @@ type Txn struct {
 	rules            ruleChanges
 	mesh             orderedSet // services whose mesh data have changed
 	zones            zoneChanges
+	queriesChanged   bool
 	nameChanges      []history.NameChange
 	appended         time.Time // see SetAppended
 }
@@ -153,6 +154,9 @@ func (t *Txn) changes() []changefeed.Change {
 			i.Checks, i.DestinationInMaintenance = checksOf(checks, row), destinationInMaintenance(checks, row)
 			changes = append(changes, changefeed.Change{Op: changefeed.InstanceSet, Instance: i})
 		}
+	}
+	if t.queriesChanged {
+		changes = append(changes, queriesChange(t.reader(tableQueries)))
 	}
 	return t.appendZones(t.appendRules(changes))
 }

@@ -27,9 +27,10 @@ type Agent struct {
 	Bytes     int           // memory for the names that were asked for; 0 keeps the default
 	Token     func() string // returns the DNS token
 	LostAfter time.Duration // how long a remote datacenter may be stale before failover skips it
-	// MayShare and Blocked are copied to view.MirrorConfig. Only servers use them.
-	MayShare func(ctx context.Context, datacenter, own, subscriber string) (bool, error)
-	Blocked  func(secret string) error
+	// MayShare, ReadsQueries and Blocked are copied to view.MirrorConfig. Only servers use them.
+	MayShare     func(ctx context.Context, datacenter, own, subscriber string) (bool, error)
+	ReadsQueries func(ctx context.Context, datacenter, subscriber string) bool
+	Blocked      func(secret string) error
 }
 
 // Heartbeat returns the heartbeat interval that an agent requests for its subscriptions. Servers request a short interval, because
@@ -58,7 +59,7 @@ func (a Agent) Limits() view.BudgetConfig {
 // OwnMirror returns the configuration for a client agent's mirror of the local datacenter.
 func (a Agent) OwnMirror(datacenter string) view.MirrorConfig {
 	c := view.DefaultMirrorConfig(datacenter)
-	c.Secret, c.Heartbeat, c.Zones = a.Token(), Heartbeat(a.Server), true
+	c.Secret, c.Heartbeat, c.Zones, c.Queries = a.Token(), Heartbeat(a.Server), true, true
 	// A large datacenter announces new names only once a second, so confirm misses with a server.
 	// Limit the rate, because programs ask for the same missing names repeatedly.
 	c.Confirm, c.ConfirmPause = 5, 10*time.Second
@@ -69,10 +70,10 @@ func (a Agent) OwnMirror(datacenter string) view.MirrorConfig {
 func (a Agent) RemoteMirror(datacenter string) view.MirrorConfig {
 	c := view.RemoteMirrorConfig(datacenter)
 	c.Secret, c.CheckSecret, c.Heartbeat = a.Token(), a.ACL, Heartbeat(a.Server)
-	c.LostAfter, c.Relayed = a.LostAfter, !a.Server
+	c.LostAfter, c.Relayed, c.Queries = a.LostAfter, !a.Server, true
 	if a.Server {
 		c.Pending, c.RetryMax, c.MayShare = serverPending, serverRetry, a.MayShare
-		c.Blocked = a.Blocked
+		c.Blocked, c.ReadsQueries = a.Blocked, a.ReadsQueries
 		c.Connect += roundtrip.MaxSlack // the router limits each route by its round trip
 	}
 	return c

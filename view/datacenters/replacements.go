@@ -45,7 +45,7 @@ func (w *Views) loadReplacements(ctx context.Context, c *arrival.Change, held co
 			lacking.Store(true)
 		}
 	})
-	return !lacking.Load()
+	return w.loadQueryTargets(ctx, c, held, from.Datacenters) && !lacking.Load()
 }
 
 // loadSpare is like a lookup below any.consul that searches only some datacenters.

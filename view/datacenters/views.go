@@ -20,6 +20,7 @@ import (
 	"consul.internal/model/changefeed"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/lookups"
+	"consul.internal/model/query"
 	"consul.internal/model/roster"
 	"consul.internal/steer"
 	"consul.internal/view"
@@ -49,6 +50,7 @@ type Own interface {
 	Below(ctx context.Context, datacenter, name string) bool
 	ServiceNames() (view.Names, error)
 	Presence(name string) lookups.Presence
+	Queries(ctx context.Context) (*query.List, view.State)
 	Zones(ctx context.Context) *dnszone.List
 	Zone(ctx context.Context, apex, name string) (*dnszone.Zone, view.State, error)
 }

@@ -130,3 +130,24 @@ func TestWayFoundDuringWaitMustArriveToo(t *testing.T) {
 		s.Expect("cut off", "1c1", "solo.service", "NOERROR stale 10.9.0.1")
 	})
 }
+
+// TestUnaskedQueryHasItsFailoverAfterTheWait needs a target that no lookup has fetched.
+func TestUnaskedQueryHasItsFailoverAfterTheWait(t *testing.T) {
+	withApp(t, "1s1 1c1 2s1 3s1", nil, func(s *lab.Sites, o operator) {
+		for _, service := range []string{"db", "cache"} {
+			o.place("1s1", 1, service, "")
+			o.place("2s1", 3, service, "")
+			o.place("3s1", 2, service, "")
+		}
+		s.Distance("1", "2", 10*time.Millisecond)
+		s.Distance("1", "3", 80*time.Millisecond)
+		o.send("1s1", `POST /v1/query {"Name":"q","Service":{"Service":"db","Failover":{"Datacenters":["dc3"]}}}`)
+		o.send("1s1", `POST /v1/query {"Name":"of-","Template":{"Type":"name_prefix_match"},`+
+			`"Service":{"Service":"${name.suffix}","Failover":{"Datacenters":["dc3"]}}}`)
+		time.Sleep(2 * time.Minute)
+		o.run("1s1", drainW1+" -wait", 0, "4 of 4 agents")
+		s.Down("1s1", "1c1")
+		s.Up("1c1")
+		s.Expect("restarted", "1c1", "q.query of-cache.query", staleRest)
+	})
+}

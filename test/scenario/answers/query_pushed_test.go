@@ -1,0 +1,62 @@
+package answers_test
+
+import (
+	"testing"
+	"time"
+
+	"consul.internal/model/query"
+	"consul.internal/rpc"
+	"consul.internal/test/lab"
+)
+
+// TestUnaskedQueryWithoutServers also restarts the agent. It needs a server only for the queries whose definitions it lacks.
+func TestUnaskedQueryWithoutServers(t *testing.T) {
+	t.Parallel()
+	lab.WithSites(t, "1s1 1c1 2s1", nil, func(s *lab.Sites) {
+		s.PlaceEverywhere()
+		named := s.Prepare("1s1", "q", query.Service{Service: "web"})
+		unnamed := s.Prepare("1s1", "", query.Service{Service: "web"})
+		s.Prepare("2s1", "far", query.Service{Service: "web"})
+		for _, q := range []*query.Query{
+			{Name: "of-", Template: query.Template{Type: query.PrefixMatch, Regexp: "^of-(.*)$"}, Service: query.Service{Service: "${match(1)}"}},
+			{Name: "of-token", Token: "secret", Service: query.Service{Service: "web"}},
+		} {
+			lab.Insist(s, "1s1", rpc.QueryApply, &rpc.QueryApplyRequest{Query: q})
+		}
+		s.Expect("the remote service", "1c1", "web.service.dc2", "NOERROR 10.9.0.2")
+		time.Sleep(time.Minute) // the full copy arrives
+		s.Down("1s1", "2s1")
+		for _, when := range []string{"without servers", "restarted"} {
+			time.Sleep(5 * time.Second)
+			s.Expect(when, "1c1", "q.query of-web.query "+named+".query", "NOERROR stale 10.9.0.1")
+			s.Expect(when, "1c1", "far.query.dc2", "NOERROR stale 10.9.0.2")
+			s.Expect(when, "1c1", "of-token.query "+unnamed+".query", "SERVFAIL")
+			s.Down("1c1")
+			s.Up("1c1")
+		}
+	})
+}
+
+// TestQueryFollowsItsDefinition changes a query from one that agents execute to one that servers do, and back.
+func TestQueryFollowsItsDefinition(t *testing.T) {
+	t.Parallel()
+	lab.WithSites(t, "1s1 1c1 2s1 2c1", nil, func(s *lab.Sites) {
+		s.Place("1s1", "a", "10.9.1.1")
+		s.Place("1s1", "b", "10.9.1.2")
+		id := s.Prepare("1s1", "q", query.Service{Service: "a"})
+		for _, step := range []struct {
+			service query.Service
+			want    string
+		}{
+			{query.Service{Service: "b"}, "NOERROR 10.9.1.2"},
+			{query.Service{Service: "a", Near: "n"}, "NOERROR 10.9.1.1"},
+			{query.Service{Service: "b", Tags: []string{"none"}}, "NXDOMAIN"},
+			{query.Service{Service: "b"}, "NOERROR 10.9.1.2"},
+		} {
+			lab.Insist(s, "1s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryUpdate, Query: &query.Query{ID: id, Name: "q", Service: step.service}})
+			s.Eventually(time.Second, "after an update", s.Answers("1s1 1c1 2s1 2c1", "q.query.dc1", step.want))
+		}
+		lab.Insist(s, "1s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryDelete, Query: &query.Query{ID: id}})
+		s.Eventually(time.Second, "after the deletion", s.Answers("1s1 1c1 2s1 2c1", "q.query.dc1", "NXDOMAIN"))
+	})
+}
