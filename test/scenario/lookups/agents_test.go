@@ -43,7 +43,7 @@ func TestRestartCrashAndDamage(t *testing.T) {
 func TestCutOffAgentAndSilentDatacenter(t *testing.T) {
 	withSites(t, "1s1 1c1 2s1", "", func(s *lab.Sites, o operator) {
 		o.place("2s1", "far")
-		o.send("1s1", `POST /v1/query {"Name":"t-","Template":{"Type":"name_prefix_match"},"Service":{"Service":"db"}}`)
+		o.send("1s1", `POST /v1/query {"Name":"t-","Template":{"Type":"name_prefix_match"},"Service":{"Service":"db","Near":"_ip"}}`)
 		s.Sever("1c1", "1s1")
 		o.who("far", 4, "No lookup of", "unknown "+s.Nodes["1c1"].Name)
 		s.Expect("cut off", "1c1", "far.service.dc2 t-x.query", "SERVFAIL")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/model/arrival"
+	"consul.internal/model/query"
 	"consul.internal/test/harness"
 	"consul.internal/test/lab"
 )
@@ -16,11 +17,12 @@ func TestUnsavedSmallFileDoesNotConfirm(t *testing.T) {
 	for _, name := range []string{"queries", "drains"} {
 		t.Run(name, func(t *testing.T) {
 			withApp(t, "1s1 1c1", nil, func(s *lab.Sites, o operator) {
-				s.Expect("at first", "1c1", "q.query", both)
+				id := s.Prepare("1s1", "", query.Service{Service: "app"}) // without a name, a server executes it
+				s.Expect("at first", "1c1", id+".query", both)
 				time.Sleep(time.Minute)
 				file := filepath.Join(s.Nodes["1c1"].Dir(), "views", name)
 				s.Must(os.RemoveAll(file), os.Mkdir(file, 0o700)) // no file can replace a directory
-				id := idIn(o.run("1s1", drainW1+" -wait -timeout=10s", 2, "1 of 2 agents", "could not save it"))
+				id = idIn(o.run("1s1", drainW1+" -wait -timeout=10s", 2, "1 of 2 agents", "could not save it"))
 				s.Must(os.Remove(file))
 				o.run("1s1", "drain wait "+id, 0)
 			})

@@ -141,13 +141,13 @@ func TestUnaskedQueryHasItsFailoverAfterTheWait(t *testing.T) {
 		}
 		s.Distance("1", "2", 10*time.Millisecond)
 		s.Distance("1", "3", 80*time.Millisecond)
-		o.send("1s1", `POST /v1/query {"Name":"q","Service":{"Service":"db","Failover":{"Datacenters":["dc3"]}}}`)
+		o.send("1s1", `POST /v1/query {"Name":"db","Service":{"Service":"db","Failover":{"Datacenters":["dc3"]}}}`)
 		o.send("1s1", `POST /v1/query {"Name":"of-","Template":{"Type":"name_prefix_match"},`+
 			`"Service":{"Service":"${name.suffix}","Failover":{"Datacenters":["dc3"]}}}`)
 		time.Sleep(2 * time.Minute)
 		o.run("1s1", drainW1+" -wait", 0, "4 of 4 agents")
 		s.Down("1s1", "1c1")
 		s.Up("1c1")
-		s.Expect("restarted", "1c1", "q.query of-cache.query", staleRest)
+		s.Expect("restarted", "1c1", "db.query of-cache.query", staleRest)
 	})
 }
