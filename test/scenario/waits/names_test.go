@@ -133,19 +133,17 @@ func TestWayFoundDuringWaitMustArriveToo(t *testing.T) {
 
 // TestUnaskedQueryHasItsFailoverAfterTheWait needs a target that no lookup has fetched.
 func TestUnaskedQueryHasItsFailoverAfterTheWait(t *testing.T) {
-	withApp(t, "1s1 1c1 2s1 3s1", nil, func(s *lab.Sites, o operator) {
+	withApp(t, "1s1 1c1 2s1", nil, func(s *lab.Sites, o operator) {
+		const main, rules = `,"Meta":{"role":"main"}`, `"ServiceMeta":{"role":"main"},"Failover":{"Datacenters":["dc2"]}}}`
 		for _, service := range []string{"db", "cache"} {
-			o.place("1s1", 1, service, "")
-			o.place("2s1", 3, service, "")
-			o.place("3s1", 2, service, "")
+			o.place("1s1", 1, service, main)
+			o.place("1s1", 3, service, "")
+			o.place("2s1", 2, service, main)
 		}
-		s.Distance("1", "2", 10*time.Millisecond)
-		s.Distance("1", "3", 80*time.Millisecond)
-		o.send("1s1", `POST /v1/query {"Name":"db","Service":{"Service":"db","Failover":{"Datacenters":["dc3"]}}}`)
-		o.send("1s1", `POST /v1/query {"Name":"of-","Template":{"Type":"name_prefix_match"},`+
-			`"Service":{"Service":"${name.suffix}","Failover":{"Datacenters":["dc3"]}}}`)
+		o.send("1s1", `POST /v1/query {"Name":"db","Service":{"Service":"db",`+rules)
+		o.send("1s1", `POST /v1/query {"Name":"of-","Template":{"Type":"name_prefix_match"},"Service":{"Service":"${name.suffix}",`+rules)
 		time.Sleep(2 * time.Minute)
-		o.run("1s1", drainW1+" -wait", 0, "4 of 4 agents")
+		o.run("1s1", drainW1+" -wait", 0, "3 of 3 agents")
 		s.Down("1s1", "1c1")
 		s.Up("1c1")
 		s.Expect("restarted", "1c1", "db.query of-cache.query", staleRest)
