@@ -79,6 +79,7 @@ func deps(t *testing.T) Deps {
 		Data:        func() lan.Data { return lan.Data{} },
 		Heartbeat:   func() (cluster string, at time.Time) { return },
 		Followed:    func() []string { return nil },
+		Order:       func() []string { return nil },
 		Unsynced:    func() bool { return false },
 		FlushDNS:    func(string) int { return 0 },
 		AddressLost: func() bool { return false },
