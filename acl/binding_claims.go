@@ -58,14 +58,6 @@ func (b *BindingRule) requireKnownSelector(p *VerifiedIdentity) (err error) {
 	return err
 }
 
-// UsesContains reports whether the rule's valid selector applies "contains" to a list of claims, or to all values. Release 0.7.0 then
-// fails each login of type oidc. It goes with the support for that release.
-func (b *BindingRule) UsesContains() bool {
-	return slices.ContainsFunc(filter.Terms(b.Selector), func(t filter.Term) bool {
-		return t.Reversed && (t.Path[0] == "list" || len(t.Path) == 1) && len(t.Path) <= 2
-	})
-}
-
 // checkClaims refuses two slips in a valid selector. `x not in list.gruops` would match everybody, and `list.groups == x` would
 // fail every login. It applies only to people, because methods of type jwt have always accepted such selectors.
 func (p *VerifiedIdentity) checkClaims(selector string) error {

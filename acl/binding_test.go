@@ -41,16 +41,6 @@ func TestRulesAreJudged(t *testing.T) {
 	}
 }
 
-func TestUsesContains(t *testing.T) {
-	for selector, want := range map[string]bool{
-		`list.groups contains a`: true, `value not contains x`: true, `a in list.groups`: false, `value.x contains a`: false, ``: false,
-	} {
-		if got := (&BindingRule{Selector: selector}).UsesContains(); got != want {
-			t.Errorf("UsesContains(%s) = %t, want %t", selector, got, want)
-		}
-	}
-}
-
 func TestCapitalsInBindNames(t *testing.T) {
 	const variable = "${value.app}"
 	for want, rule := range map[string]BindingRule{

@@ -12,7 +12,7 @@ func builtinRules(a Access) string {
 	for r := range resources {
 		switch {
 		case r == Intention: // part of the service rule
-		case r == DNSZone: // omitted because release 0.2.0 cannot parse it; Policy.Parse adds the rule
+		case r == DNSZone: // the stored texts lack it; Policy.Parse adds the rule
 		case r == Service && a == Write: // also sets the access to intentions
 			text += "\nservice_prefix \"\" {\n\tpolicy = \"write\"\n\tintentions = \"write\"\n}"
 		case r.named():

@@ -39,11 +39,8 @@ func (r *Rules) addZone(name string, rule rule) error {
 	return r.add(DNSZone, true, name, rule)
 }
 
-// HasZones reports whether r has a dns_zone rule. Release 0.2.0 cannot parse policies with such rules.
-func (r *Rules) HasZones() bool { return len(r.names[DNSZone].prefix) > 0 }
-
-// impliedZones returns the access that a built-in policy grants to all DNS zones. The policy text omits this rule, because release
-// 0.2.0 cannot parse dns_zone rules.
+// impliedZones returns the access that a built-in policy grants to all DNS zones. The policy text omits this rule, because it must equal
+// the text that clusters have stored.
 func (p *Policy) impliedZones() Access {
 	switch {
 	case p.ID == ManagementID:

@@ -12,8 +12,8 @@ var ErrOtherIssuer = errors.New("the browser has returned from another issuer th
 
 // Issuer is the OpenID provider from which a browser must return.
 type Issuer struct {
-	URL  string // "" from a leader of release 0.7.0
-	Sent bool   // the provider announces that its redirects have the parameter iss (RFC 9207)
+	URL  string
+	Sent bool // the provider announces that its redirects have the parameter iss (RFC 9207)
 }
 
 // Matches reports whether a redirect with this parameter iss may come from i.

@@ -48,7 +48,7 @@ func parseLenient(text string) (*Rules, error) {
 		}
 	}
 	r := Merge(l.parts...)
-	r.Lenient, r.Warnings = true, l.warnings
+	r.Warnings = l.warnings
 	return r, nil
 }
 

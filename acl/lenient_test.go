@@ -33,10 +33,10 @@ func TestRulesThatConsulAccepts(t *testing.T) {
 			t.Errorf("Parse(%q) failed: %v", c.text, err)
 			continue
 		}
-		if warnings := fmt.Sprint(got.Warnings); !got.Lenient || !strings.Contains(warnings, c.warning) || (c.warning == "" && warnings != "[]") {
-			t.Errorf("%s: lenient %v, warnings %s", c.text, got.Lenient, warnings)
+		if warnings := fmt.Sprint(got.Warnings); !strings.Contains(warnings, c.warning) || (c.warning == "" && warnings != "[]") {
+			t.Errorf("%s: warnings %s", c.text, warnings)
 		}
-		if want, err := Parse(c.means); err != nil || want.Lenient || !reflect.DeepEqual(Merge(got), Merge(want)) {
+		if want, err := Parse(c.means); err != nil || !reflect.DeepEqual(Merge(got), Merge(want)) {
 			t.Errorf("%s does not mean %s: %v", c.text, c.means, err)
 		}
 	}

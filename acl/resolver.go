@@ -43,8 +43,8 @@ type Resolution struct {
 	Accessor string
 	Ends     *time.Time
 	Policies []*Policy
-	Global   bool   `cbor:",omitempty"`                   // the token is valid in all datacenters; release 0.2.0 never sets this field
-	Name     string `cbor:",omitempty" json:",omitempty"` // the token's; release 0.6.0 never sets it
+	Global   bool   `cbor:",omitempty"`                   // the token is valid in all datacenters
+	Name     string `cbor:",omitempty" json:",omitempty"` // the token's
 }
 
 type ResolverConfig struct {

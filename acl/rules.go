@@ -84,8 +84,6 @@ type Rules struct {
 	global [resources]Access // for resources without names
 	names  [resources]names  // for resources with names
 
-	// Lenient is set by Parse if the policy uses undocumented syntax, which release 0.2.0 cannot parse.
-	Lenient bool
 	// Warnings are set by Parse for the parts of the text that have no effect.
 	Warnings warning.List
 }

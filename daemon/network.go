@@ -118,7 +118,7 @@ func callDialer(mux *wire.Mux, own string, recheck func(addr string)) func(conte
 		} else {
 			c, err = mux.DialCallsIn(ctx, sv.Datacenter, sv.Addr)
 		}
-		if err == nil && sv.Datacenter != own && (!sv.Handshakes || sv.Cluster == "") {
+		if err == nil && sv.Datacenter != own && sv.Cluster == "" {
 			recheck(sv.Addr)
 		}
 		return c, err
@@ -184,7 +184,7 @@ func (d *Daemon) serveCalls(ctx context.Context) error {
 	d.onClose("calls of others", srv.Close)
 	names, err := push.NewServer(push.Deps{
 		Subscribe: d.gate.Subscribe(d.srv.Subscribe), Untrusted: d.gate.FromBranch, LeaderAge: d.store.Age, Lost: d.pools.ConnectionLost,
-		MayWrite: d.srv.MayWriteNode, TooOld: d.pools.IsTooOldForNames, Logger: d.log.Named("rpc"),
+		MayWrite: d.srv.MayWriteNode, Logger: d.log.Named("rpc"),
 	})
 	if err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,7 +14,6 @@ import (
 
 	"consul.internal/dnsserver/limit"
 	"consul.internal/internal/audit"
-	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/sleep"
@@ -155,9 +153,6 @@ func (s *Server) forwardUpdate(m *dns.Msg, req []byte, zones *dnszone.List) (*rp
 	ctx, cancel := context.WithTimeout(s.ctx, updateTimeout)
 	defer cancel()
 	reply, err := rpc.Call(ctx, s.deps.Caller, rpc.ZoneUpdate, &rpc.ZoneUpdateRequest{Message: bytes.Clone(req)})
-	if errors.Is(err, fault.NotFound) {
-		err = fmt.Errorf("upgrade all servers first: %w", err)
-	}
 	switch {
 	case err != nil:
 		reason := "the primary datacenter has not confirmed the update: " + err.Error()

@@ -27,7 +27,6 @@ type Server struct {
 	Indirect   bool             // a remote server that is reachable only over a connection forwarded by a hub
 	Spoke      bool             // a remote server that has dialed a link to this datacenter, and uses it as its hub
 	Handshakes bool             // connections begin with the cluster handshake of package wire
-	Extends    bool             // the server can move the deadlines of its callers; see remote.ConnConfig
 	Cluster    string           // the raft cluster to expect in the handshake; "" accepts any
 }
 

@@ -12,10 +12,10 @@ import (
 )
 
 // target reports whether a stream must be forwarded to a remote datacenter or the leader and, if
-// so, returns a function that opens the onward stream. The obsolete rpc.ViewSubscribe is refused locally.
+// so, returns a function that opens the onward stream.
 func (h inbound) target(ctx context.Context, name string) (func(context.Context) (rpc.Stream, error), bool) {
 	dc := rpc.DatacenterFrom(ctx)
-	if dc == "" || name == rpc.ViewSubscribe.Name {
+	if dc == "" {
 		return nil, false
 	}
 	if h.r.isRemote(dc) {

@@ -46,7 +46,6 @@ func (p *pool) get(sv Server) (*remote.Conn, error) {
 	}
 	c, err := remote.NewConn(remote.ConnConfig{Addr: sv.Addr, Trip: p.tripLocked(sv), Memory: p.memory,
 		LastHeard: func() time.Time { return p.shared.LastHeard(sv.key()) },
-		Extends:   func() bool { return p.latest(sv).Extends },
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 			return p.dial(ctx, p.latest(sv))
 		}})
@@ -71,8 +70,8 @@ func (p *pool) tripLocked(sv Server) *roundtrip.Estimate {
 	return p.trips[sv.key()]
 }
 
-// latest returns the current record of sv. A pooled connection needs it when redialing, because the server may have been upgraded
-// since the connection was created.
+// latest returns the current record of sv. A pooled connection needs it when redialing, because the server may have joined a
+// cluster since the connection was created.
 func (p *pool) latest(sv Server) Server {
 	if listed := p.listed.Load(); listed != nil && (*listed)[sv.ID].Addr == sv.Addr {
 		return (*listed)[sv.ID]

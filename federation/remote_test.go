@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/federation"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"
 	"consul.internal/test/stubs"
@@ -276,7 +277,11 @@ func TestRemoteGone(t *testing.T) {
 		for name, from := range map[string]rpc.Caller{"client": e.client, "server": e.of("dc1")[0].router} {
 			start := time.Now()
 			_, err := getIn(t.Context(), from, "dc2", rpc.Default)
-			if took := time.Since(start); !errors.Is(err, fault.NoRoute) || took > hold {
+			limit := hold
+			if name == "client" { // its server passes on the slack of the path
+				limit += roundtrip.MaxSlack
+			}
+			if took := time.Since(start); !errors.Is(err, fault.NoRoute) || took > limit {
 				t.Errorf("%s: %v after %v", name, err, took)
 			}
 		}

@@ -99,7 +99,7 @@ func (r *Router) relayRoutes(dc string) (out, failed []route) {
 	r.mu.Unlock()
 	for _, set := range sets {
 		alive, _ := set.split()
-		for i, sv := range slices.DeleteFunc(alive, Server.lacksProtocol) {
+		for i, sv := range alive {
 			switch {
 			case sv.Spoke, r.ofOtherBranch(sv):
 			case barred[sv.ID]:

@@ -61,8 +61,6 @@ func (r *Router) sessionAt(ctx context.Context, sv Server, limit view.Detour) (v
 		return r.deps.Gate.Session(ctx, sv.Datacenter, s), nil
 	case !errors.Is(err, push.ErrUnanswered):
 		return nil, err
-	case sv.lacksProtocol():
-		err = push.ErrOldServer
 	}
 	return nil, fault.With(fault.Unavailable, &remote.LostError{Addr: sv.Addr, Err: err})
 }

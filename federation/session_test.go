@@ -10,7 +10,6 @@ import (
 	"consul.internal/federation"
 	"consul.internal/model/capability"
 	"consul.internal/rpc/push"
-	"consul.internal/rpc/remote"
 	"consul.internal/test/stubs"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -25,14 +24,9 @@ func TestUnansweredSession(t *testing.T) {
 			c.client.SetServers([]federation.Server{{ID: "id-0", Name: "s0", Addr: addr(0) + ":8300", Datacenter: "dc1", Level: level}})
 			return c.client
 		}
-		for _, level := range []capability.Level{0, capability.Threshold, capability.Latest} {
+		for _, level := range []capability.Level{0, capability.Latest} {
 			if _, err := at(level).Session(t.Context(), "dc1"); !errors.Is(err, push.ErrUnanswered) {
 				t.Errorf("a server of level %d: %v, want the error of push", level, err)
-			}
-		}
-		for _, level := range []capability.Level{capability.First, capability.Mesh} {
-			if _, err := at(level).Session(t.Context(), "dc1"); !remote.Lost(err) || !strings.Contains(err.Error(), upgradeAdvice) {
-				t.Errorf("a server of release %s: %v, want the advice to upgrade", level.Release(), err)
 			}
 		}
 	})

@@ -1,13 +1,9 @@
 package federation
 
 import (
-	"consul.internal/model/capability"
 	"consul.internal/rpc/push"
 	"go.uber.org/zap"
 )
-
-// lacksProtocol reports whether gossip shows the server to be too old to send or relay names.
-func (sv Server) lacksProtocol() bool { return sv.Level != 0 && sv.Level <= capability.Mesh }
 
 // warnUnsupported logs one warning for each server that runs an unsupported release. The problem would otherwise go unnoticed:
 // failed sessions are logged only at debug level, and servers of the same datacenter need no sessions with each other. The caller

@@ -9,8 +9,6 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/memberlist"
-
-	"consul.internal/model/capability"
 )
 
 const (
@@ -212,8 +210,6 @@ func (f *branchFilter) admits(name string, n nodeMessage) bool {
 	case s.Reach != "", !slices.Contains(s.Via, f.local.Tags["dc"]), slices.ContainsFunc(s.Via, f.deps.IsBranch):
 		return false
 	case tags[TagChosen] != "", tags[TagReconnect] != "":
-		return false
-	case s.Level < capability.Continuity: // A lower level would block promotions and writes in the whole federation.
 		return false
 	}
 	return !f.deps.UsedOutside(f.datacenter, s.ID) && f.reserve(name)

@@ -75,7 +75,7 @@ func (h *hubLab) wantSent(what string, to netip.AddrPort, want []byte) {
 
 // server describes a valid server of the branch, apart from the given pairs of a tag and its value.
 func (h *hubLab) server(name string, changes ...string) nodeMessage {
-	tags := Identity{ID: id(7), Datacenter: "shop", Server: true, ServerPort: 8300, Level: capability.Continuity}.Tags()
+	tags := Identity{ID: id(7), Datacenter: "shop", Server: true, ServerPort: 8300, Level: capability.Latest}.Tags()
 	tags[TagVia] = "dc1"
 	for pair := range slices.Chunk(changes, 2) {
 		tags[pair[0]] = pair[1]
@@ -113,7 +113,7 @@ func (h *hubLab) forgeries() [][]byte {
 		serfMessage(msgLeave, intent{5, "stranger"}), serfMessage(msgJoin, intent{5, "n1"}),
 	}
 	for _, tag := range []string{
-		"dc=dc1", "role=node", "id=" + id(1), "reach=a.example:1", "via=", "via=dc2", "via=dc1,kiosk", "level=7", "chosen=x", "rc_tm=1s",
+		"dc=dc1", "role=node", "id=" + id(1), "reach=a.example:1", "via=", "via=dc2", "via=dc1,kiosk", "chosen=x", "rc_tm=1s",
 	} {
 		all = append(all, pack(wireAlive, h.server("a.shop", strings.Split(tag, "=")...)))
 	}

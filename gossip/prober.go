@@ -109,7 +109,7 @@ func (p *Pool) Unresponsive(ctx context.Context, name string) bool {
 func (p *Pool) Unsynced(ctx context.Context, name string) bool { return p.ask(ctx, name, msgAsk) }
 
 // Stays reports whether the named member runs and has not left, whatever status the pool lists for it. Like Unsynced, it returns
-// false when ctx is done. Releases up to 0.5.0 never reply.
+// false when ctx is done.
 func (p *Pool) Stays(ctx context.Context, name string) bool { return p.ask(ctx, name, msgStays) }
 
 // ask repeats a question until the member replies or ctx is done, and reports whether it has replied.

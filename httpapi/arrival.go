@@ -3,11 +3,9 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -70,10 +68,6 @@ func (s agentAPI) arrivalOf(r *http.Request, serviceID, checkID string) (*arriva
 func askArrival[Req any](ctx context.Context, c rpc.Caller, dc string, m rpc.Method[Req, arrival.Report], in *Req) (*arrival.Report, error) {
 	if !leaderless(ctx, c, dc) { // this fails much sooner than the call
 		report, err := rpc.Call(ctx, c, m, in)
-		if errors.Is(err, fault.NotFound) {
-			return nil, fault.Newf(fault.Conflict,
-				"a server of datacenter %s, or on the way there, runs a release before 0.7.0, which cannot ask the agents: upgrade it first", dc)
-		}
 		if !isOutage(err) {
 			return report, err
 		}

@@ -45,9 +45,9 @@ func (a configHandlers) write(w http.ResponseWriter, r *http.Request) (any, erro
 	if in.CAS, err = cas(r); err != nil {
 		return nil, err
 	}
-	out, err := rpc.Call(r.Context(), a.Caller, rpc.ConfigApply, in.Guarded())
+	out, err := rpc.Call(r.Context(), a.Caller, rpc.ConfigApply, in)
 	if err != nil {
-		return nil, edge.Remote(configentry.ExplainOldServer(err))
+		return nil, edge.Remote(err)
 	}
 	out.Warnings.AddTo(w.Header())
 	return out.Done, nil
@@ -84,10 +84,10 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 			"Failed to create boolean expression evaluator: service-intentions cannot be filtered: filter /v1/connect/intentions")
 	}
 	if !both {
-		in := &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind, WithPolicies: true, WithNetworks: true}
+		in := &rpc.ConfigListRequest{ReadOptions: opts, Kind: kind}
 		out, err := edge.Read(w, r, a.Caller, rpc.ConfigList, in)
 		if err != nil {
-			return nil, configentry.ExplainOldServer(err)
+			return nil, err
 		}
 		omitConsistency(w)
 		return edge.List(out.Entries), nil
@@ -97,7 +97,7 @@ func (a configHandlers) below(w http.ResponseWriter, r *http.Request) (any, erro
 		return nil, edge.Failed(http.StatusNotFound, err.Error())
 	}
 	if err != nil {
-		return nil, configentry.ExplainOldServer(err)
+		return nil, err
 	}
 	omitConsistency(w)
 	return out.Entries[0], nil
@@ -132,7 +132,7 @@ func (a configHandlers) remove(w http.ResponseWriter, r *http.Request, kind, nam
 	}
 	out, err := rpc.Call(r.Context(), a.Caller, rpc.ConfigApply, in)
 	if err != nil {
-		return nil, edge.Remote(configentry.ExplainOldServer(err))
+		return nil, edge.Remote(err)
 	}
 	out.Warnings.AddTo(w.Header())
 	if in.CAS != nil {

@@ -35,11 +35,8 @@ func (s operatorAPI) drain(w http.ResponseWriter, r *http.Request) (any, error) 
 	}
 	if dry || body.DryRun {
 		out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainPreview, in)
-		if body.Node != "" && errors.Is(err, fault.Invalid) { // the order is valid, so a server has skipped Node
-			err = fault.Newf(fault.Conflict, "a server runs a release that cannot drain a node by its name: upgrade all servers first")
-		}
 		if err != nil {
-			return nil, s.drainError(r, err)
+			return nil, drainError(err)
 		}
 		out.Warnings.AddTo(w.Header())
 		out.Preview.Services = edge.List(out.Preview.Services)
@@ -47,7 +44,7 @@ func (s operatorAPI) drain(w http.ResponseWriter, r *http.Request) (any, error) 
 	}
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainStart, in)
 	if err != nil {
-		return nil, s.drainError(r, err)
+		return nil, drainError(err)
 	}
 	out.Warnings.AddTo(w.Header())
 	return out.Drain, nil
@@ -85,12 +82,11 @@ func (b *drainBody) decode(r *http.Request) error {
 	return b.Validate()
 }
 
-// hasEmptyService reports whether the body of a drain has "Service": "", as an unset variable would give. The commands of releases 0.4.0
-// and 0.5.0 send that for all services, and refuse an empty flag themselves. They are known by sending every other field too.
+// hasEmptyService reports whether the body of a drain has "Service": "", as an unset variable would give.
 func hasEmptyService(body []byte) bool {
-	var given struct{ Zone, NodeMeta, WholeDatacenter, Service, Reason json.RawMessage }
+	var given struct{ Service json.RawMessage }
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&given) // the caller has decoded it before
-	return string(given.Service) == `""` && (given.Zone == nil || given.NodeMeta == nil || given.WholeDatacenter == nil || given.Reason == nil)
+	return string(given.Service) == `""`
 }
 
 // drainable returns an error if the datacenter is unknown or has no leader that answers.
@@ -126,23 +122,12 @@ func isOutage(err error) bool {
 	return slices.Contains([]fault.Kind{fault.NoLeader, fault.NotLeader, fault.NoRoute, fault.Unavailable, fault.Unknown}, fault.Of(err))
 }
 
-// drainError converts err to status 409 if it means that the datacenter does not support drains. Unrelated errors are returned
-// unchanged.
-func (s operatorAPI) drainError(r *http.Request, err error) error {
+// drainError converts a conflict to status 409, and returns other errors unchanged.
+func drainError(err error) error {
 	if errors.Is(err, fault.Conflict) {
 		return edge.Failed(http.StatusConflict, err.Error()) // override the status 500 that edge.Read sets
 	}
-	if !errors.Is(err, fault.NotFound) {
-		return err
-	}
-	where := s.config().Datacenter
-	if dc := drainTarget(r).Datacenter; dc != "" && dc != where {
-		if leaderless(r.Context(), s.deps.Caller, dc) { // dc is unreachable, so err came from a server that was tried as a relay
-			return fault.Newf(fault.NoRoute, "datacenter %s has no leader or does not answer: see \"consul members -wan\"", dc)
-		}
-		where = dc + ", or on the way there,"
-	}
-	return fault.Newf(fault.Conflict, "a server in datacenter %s runs a release without drains: upgrade all servers first", where)
+	return err
 }
 
 // cancelDrain serves DELETE /v1/drain/.
@@ -153,7 +138,7 @@ func (s operatorAPI) cancelDrain(_ http.ResponseWriter, r *http.Request) (any, e
 	}
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.DrainCancel, &rpc.DrainCancelRequest{Target: drainTarget(r), ID: id})
 	if err != nil {
-		return nil, s.drainError(r, err)
+		return nil, drainError(err)
 	}
 	if out.Drain == nil {
 		return nil, fault.Newf(fault.NotFound, "the datacenter has no drain %.80q: \"consul drain list\" shows the active ones", id)
@@ -170,7 +155,7 @@ func (s operatorAPI) drains(w http.ResponseWriter, r *http.Request) (any, error)
 	opts.Datacenter = catalog.Fold(opts.Datacenter)
 	out, err := edge.Read(w, r, s.deps.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: opts})
 	if err != nil {
-		return nil, s.drainError(r, err)
+		return nil, drainError(err)
 	}
 	return edge.List(out.Drains), nil
 }

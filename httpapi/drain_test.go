@@ -14,24 +14,20 @@ import (
 	"consul.internal/rpc"
 )
 
-// drainServers answers for dc1, for "old" with an earlier release, for "silent", and for "headless" without a leader.
+// drainServers answers for dc1, for "followed", for "silent", and for "headless" without a leader.
 func drainServers(ctx context.Context, method string, in, out any) error {
 	switch dc := rpc.DatacenterOf(in); {
 	case dc == "silent":
 		<-ctx.Done()
 		return fault.With(fault.Unavailable, ctx.Err())
-	case dc == "behind-old" && method != rpc.StatusLeader.Name:
-		return fault.NotFound
-	case dc == "headless", dc == "behind-old":
+	case dc == "headless":
 		return fault.NoLeader
-	case dc == "followed":
+	case dc == "followed" && method != rpc.StatusLeader.Name:
 		return fault.Conflict
-	case dc == "old" && method != rpc.StatusLeader.Name:
-		return fault.NotFound
 	}
 	switch out := out.(type) {
 	case *rpc.DatacentersReply:
-		out.Datacenters = []string{"dc1", "old", "silent", "headless"}
+		out.Datacenters = []string{"dc1", "followed", "silent", "headless"}
 	case *rpc.DrainPreviewReply:
 		out.Warnings.Addf("careful")
 	case *rpc.DrainReply:
@@ -65,13 +61,10 @@ func TestDrainRoutes(t *testing.T) {
 			{"PUT /v1/drain?dc=silent", `{"WholeDatacenter":true,"For":"2h"}`, 500, "passes over it already"},
 			{"PUT /v1/drain?dc=headless", zone, 500, "cannot store the drain"},
 			{"PUT /v1/drain?dc=headless", `{"Node":"n1","For":"2h"}`, 500, "nothing was drained"},
-			{"PUT /v1/drain?dc=old", zone, 409, "upgrade all servers first"},
-			{"GET /v1/drains?dc=old", "", 409, "upgrade all servers first"},
-			{"PUT /v1/drain?dc=OLD", zone, 409, "upgrade all servers first"},
-			{"GET /v1/drains?dc=OLD", "", 409, "upgrade all servers first"},
-			{"DELETE /v1/drain/x?dc=OLD", "", 409, "upgrade all servers first"},
+			{"PUT /v1/drain?dc=FOLLOWED", zone, 409, "conflict"},
+			{"GET /v1/drains?dc=FOLLOWED", "", 409, "conflict"},
+			{"DELETE /v1/drain/x?dc=FOLLOWED", "", 409, "conflict"},
 			{"GET /v1/drains?dc=followed", "", 409, "conflict"},
-			{"GET /v1/drains?dc=behind-old", "", 500, "has no leader or does not answer"},
 			{"GET /v1/drains", "", 200, "[]"},
 			{"DELETE /v1/drain/x", "", 404, `no drain "x"`},
 		} {

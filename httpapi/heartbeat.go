@@ -1,11 +1,9 @@
 package httpapi
 
 import (
-	"errors"
 	"net/http"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/rpc"
 )
 
@@ -25,11 +23,7 @@ func (s catalogAPI) heartbeat(_ http.ResponseWriter, r *http.Request) (any, erro
 		return nil, edge.BadRequest("Must provide node")
 	}
 	in := &rpc.HeartbeatRequest{Target: edge.Target(r), Node: body.Node, Meta: body.Meta, Outdated: body.Outdated}
-	_, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CatalogHeartbeat, in)
-	switch {
-	case errors.Is(err, fault.NotFound): // answer 404, as an agent of release 0.2.0 does for this path
-		return nil, fault.Newf(fault.NotFound, "the leader takes no heartbeats: upgrade all servers")
-	case err != nil:
+	if _, err := rpc.Call(r.Context(), s.deps.Caller, rpc.CatalogHeartbeat, in); err != nil {
 		return nil, edge.Remote(err)
 	}
 	return true, nil

@@ -15,9 +15,6 @@ import (
 func (s operatorAPI) raftForks(_ http.ResponseWriter, r *http.Request) (any, error) {
 	in := &rpc.RaftConfigurationRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r), Consistency: rpc.Stale}}
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.RaftForks, in)
-	if errors.Is(err, fault.NotFound) {
-		return nil, edge.Failed(http.StatusNotFound, "the servers are too old to compare their histories: upgrade them to release 0.6.0")
-	}
 	if err != nil {
 		return nil, err
 	}

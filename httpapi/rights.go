@@ -28,7 +28,7 @@ func (s agentAPI) lacks(_ http.ResponseWriter, r *http.Request) (any, error) {
 	out, err := rpc.Call(r.Context(), s.deps.Caller, rpc.ACLLacks,
 		&rpc.ACLLacksRequest{ReadOptions: opts, Permissions: question.Permissions})
 	switch {
-	case errors.Is(err, fault.Invalid), errors.Is(err, fault.NotFound): // NotFound means that an older server lacks this RPC
+	case errors.Is(err, fault.Invalid):
 		return nil, err
 	case err != nil:
 		return nil, edge.Remote(err)

@@ -179,8 +179,7 @@ func TestWritesReachWhatTheyName(t *testing.T) {
 		{"PUT", "/v1/acl/token", `{"ExpirationTTL":null,"Description":"ci"}`, `"ci"`},
 		{"PUT", "/v1/drain", `{"WholeDatacenter":true,"Service":"","Reason":"","For":"1h"}`, ""},
 		{"PUT", "/v1/drain", `{"WholeDatacenter":true,"Service":null,"For":"1h"}`, "Datacenter"},
-		// This is what the commands of 0.4.0 and 0.5.0 send.
-		{"PUT", "/v1/drain", `{"Zone":"a","NodeMeta":null,"WholeDatacenter":false,"Service":"","Reason":"","For":"1h0m0s"}`, "Datacenter"},
+		{"PUT", "/v1/drain", `{"Zone":"a","NodeMeta":null,"WholeDatacenter":false,"Service":"","Reason":"","For":"1h0m0s"}`, ""},
 		{"PUT", "/v1/dns/records", `{"Changes":[{"Verb":"delete","Name":"a.example","Type":"A","Data":[]}]}`, ""},
 		{"PUT", "/v1/dns/records", `{"Changes":[{"Verb":"delete","Name":"a.example","Type":"A","Data":null}]}`, "a.example"},
 		{"PUT", "/v1/dns/keys/k", `{"Zone":"example","Names":[]}`, ""},

@@ -52,8 +52,6 @@ type ACLResolveRequest struct {
 	Target
 	// FromRemote is set if the request comes from a remote datacenter, where local tokens are not valid.
 	FromRemote bool `cbor:"Abroad"` // the name that earlier releases send
-	// Verbatim must be set. Servers up to 0.6.0 otherwise rewrite the policies, and omit their dns_zone rules.
-	Verbatim bool `cbor:",omitempty"`
 }
 
 // ACLResolveReply carries a token's accessor ID, expiry and policies.
@@ -82,7 +80,7 @@ type ACLReplicationReply struct {
 	LastSuccess, LastError                                     time.Time
 	LastErrorMessage                                           string
 	// ZonesPending reports that this leader of a secondary datacenter has not replicated the DNS zones since its start. It is for
-	// client agents, which may have no other right. Leaders before 0.6.0 never set it.
+	// client agents, which may have no other right.
 	ZonesPending bool `cbor:",omitempty" json:"-"`
 }
 
@@ -149,7 +147,7 @@ type ACLTokenListRequest struct {
 	Policy, Role            string // ID of a linked policy or role
 	AuthMethod, ServiceName string
 	Global                  bool // only tokens that are valid in all datacenters
-	// Paged lets the server end the reply after TokenPage tokens, or fewer large ones; see ReadMoreTokens. Release 0.7.0 always sends all tokens.
+	// Paged lets the server end the reply after TokenPage tokens, or fewer large ones; see ReadMoreTokens.
 	Paged bool         `cbor:",omitempty"`
 	After string       `cbor:",omitempty"` // only tokens with a greater accessor ID
 	Copy  *CopyRequest `cbor:",omitempty"`

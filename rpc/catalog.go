@@ -42,7 +42,7 @@ type DatacentersReply struct {
 	ReadMeta `cbor:"-" json:"-"` // only the calling agent's cache sets it
 
 	Datacenters []string
-	// Joining reports that Datacenters may be incomplete. Agents before 0.6.0 know only this field, and then deny no datacenter.
+	// Joining reports that Datacenters may be incomplete.
 	Joining bool `cbor:",omitempty"`
 	// Missing lists the enrolled sites that Datacenters lacks. OnlyMissing reports that they are the only reason for Joining.
 	Missing     []string `cbor:",omitempty"`
@@ -50,7 +50,7 @@ type DatacentersReply struct {
 	// Primary is the primary datacenter. It is set only after a promotion, and overrides a client agent's configured
 	// primary_datacenter.
 	Primary string `cbor:",omitempty"`
-	// Trusted lists the server's own datacenter, and those that it knows to be no branches. Servers before 0.6.0 leave it empty.
+	// Trusted lists the server's own datacenter, and those that it knows to be no branches.
 	Trusted []string `cbor:",omitempty"`
 }
 

@@ -29,30 +29,11 @@ type ConfigApplyRequest struct {
 	// CheckFilters refuses a new filter of a subset that can never be evaluated. It is set for what a person has written, and not
 	// for a copy of what was stored.
 	CheckFilters bool `cbor:",omitempty"`
-	// Newer carries the entry instead of Put when older servers must refuse the request; see Guarded.
-	Newer *configentry.Entry `cbor:",omitempty"`
-	// Threshold is like Newer for an entry with LastResortBelow. Release 0.4.0 reads Newer, and would drop that field.
-	Threshold *configentry.Entry `cbor:",omitempty"`
+	// Release 0.8.0 sends some traffic policies in Newer or Threshold instead of Put; see Unguarded.
+	Newer, Threshold *configentry.Entry `cbor:",omitempty"`
 }
 
-// Guarded returns the request in a form that an older server refuses, if that server would silently drop a field of the entry. It
-// moves the entry from Put to Newer or Threshold, so that the old server sees the deletion of an unknown kind. Other requests are
-// returned unchanged.
-func (r *ConfigApplyRequest) Guarded() *ConfigApplyRequest {
-	out := *r
-	switch {
-	case r.Put.HasThreshold():
-		out.Threshold, out.Kind = r.Put, configentry.ThresholdPolicy
-	case r.Put.Everywhere():
-		out.Newer, out.Kind = r.Put, configentry.NewerPolicy
-	default:
-		return r
-	}
-	out.Put, out.Name = nil, ""
-	return &out
-}
-
-// Unguarded is the inverse of Guarded.
+// Unguarded returns the request with its entry in Put. Delete this when 0.8.0 is no longer supported.
 func (r *ConfigApplyRequest) Unguarded() *ConfigApplyRequest {
 	if r.Newer == nil && r.Threshold == nil {
 		return r
@@ -78,8 +59,8 @@ type ConfigGetRequest struct {
 type ConfigListRequest struct {
 	ReadOptions
 	Kind string
-	// WithPolicies and WithNetworks must be set if Kind is empty. Servers up to 0.6.0 otherwise omit the traffic policies and the
-	// client networks.
+	// WithPolicies and WithNetworks are set by replication. They say that the secondary knows traffic policies and client networks,
+	// and the primary refuses it otherwise.
 	WithPolicies bool `cbor:",omitempty"`
 	WithNetworks bool `cbor:",omitempty"`
 	// AwaitZones asks for HasZones in the reply, and makes a blocking query return as soon as any DNS zone exists.

@@ -48,8 +48,7 @@ type CancelInvitationRequest struct {
 type RevokeRequest struct {
 	Target
 	Node, Site string
-	// KeepInvitationOf lists client agents to revoke without cancelling their invitations. Release 0.7.0 sees an empty request, and
-	// refuses it.
+	// KeepInvitationOf lists client agents to revoke without cancelling their invitations.
 	KeepInvitationOf []string `cbor:",omitempty"`
 }
 
@@ -82,8 +81,9 @@ type AdmitRequest struct {
 	Target
 	Machine trust.Machine // of a new machine, only Name and Key count
 	Seed    []byte
-	Hash    string          // of the invitation's secret; empty for a machine that is enrolled already
-	Fetches bool            // the machine takes the secrets in the reply; release 0.4.0 needs derived ones
+	Hash    string // of the invitation's secret; empty for a machine that is enrolled already
+	// Fetches is always set, because release 0.8.0 otherwise goes back to derived secrets. Delete this when 0.8.0 is no longer supported.
+	Fetches bool
 	Keys    trust.KeyReport // of a client agent, if they are ahead of the calling server's keys
 	Verdict trust.Verdict   // the calling server's proposal for a pending rebuild
 }
@@ -92,7 +92,7 @@ type AdmitReply struct {
 	Machine trust.Machine
 	Primary string
 	Secrets trust.Tokens  // of the machine's tokens that this datacenter writes
-	Verdict trust.Verdict // the outcome of the request's proposal; leaders before 0.6.0 leave it zero
+	Verdict trust.Verdict // the outcome of the request's proposal
 }
 
 // EnrolWatchRequest waits until a non-zero field of Version is outdated, or until one of the tokens is missing or has a different secret.

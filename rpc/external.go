@@ -7,7 +7,7 @@ import (
 	"consul.internal/model/extcheck"
 )
 
-// Operations by which the leader assigns external checks to checkers. Servers that run release 0.2.0 return fault.NotFound.
+// Operations by which the leader assigns external checks to checkers.
 var (
 	// ExternalTake returns a checker's next jobs, waiting up to ExternalHold if there are none. The call also serves as the
 	// checker's heartbeat.

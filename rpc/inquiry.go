@@ -105,7 +105,7 @@ type InquiryRequest struct {
 	Target
 	Question Question
 	Audience Audience
-	// Exact asks for the names in InquiryReply, and allows the causes that release 0.7.0 does not know.
+	// Exact is always set, because release 0.8.0 otherwise omits the names in InquiryReply. Delete this when 0.8.0 is no longer supported.
 	Exact bool `cbor:",omitempty"`
 }
 
@@ -115,7 +115,7 @@ type InquiryReply struct {
 	Servers []string     // the members that are servers
 	Gaps    inquiry.Gaps // the members without an answer
 	Tally   Tally
-	// Exact is set if the fields below are valid. Release 0.7.0 only counts the answers.
+	// Exact is set by every supported release. A reply without it lacks the fields below, and is refused.
 	Exact    bool     `cbor:",omitempty"`
 	Answered []string `cbor:",omitempty"`
 	// Roster lists all members that have not left, also those outside the audience. It is empty if the audience lists nodes.
@@ -128,8 +128,6 @@ type InquiryReply struct {
 	Enrolled map[string]inquiry.Enrolled `cbor:",omitempty"`
 	// Left joins the lists of all servers, because a server that has restarted knows no earlier departures.
 	Left []string `cbor:",omitempty"`
-	// ForgetsRemoved is set while a server's release keeps the datacenter from recording the servers that autopilot removes.
-	ForgetsRemoved bool `cbor:",omitempty"`
 }
 
 // Answerers returns the agents that have answered under a name in Answered.
@@ -145,7 +143,7 @@ type ServerInquiryReply struct {
 	Answered []string
 	Gaps     inquiry.Gaps
 	Tally    Tally
-	// IDs has the node IDs of the agents in Answered. Release 0.7.0 sends none.
+	// IDs has the node IDs of the agents in Answered.
 	IDs map[string][]string `cbor:",omitempty"`
 	// Left lists the members that may have left within the period of a question about lookups.
 	Left []string `cbor:",omitempty"`

@@ -40,7 +40,7 @@ type LookupsSiteRequest struct {
 type LookupsAskRequest struct {
 	Target
 	Question lookups.Question
-	Exact    bool           `cbor:",omitempty"` // allows the causes that release 0.7.0 does not know
+	Exact    bool           `cbor:",omitempty"` // as in InquiryRequest
 	Ignore   inquiry.Ignore `cbor:",omitempty"` // only for LookupsAskReply.Matched
 }
 
@@ -50,10 +50,9 @@ type LookupsAskReply struct {
 	Gaps     inquiry.Gaps
 	Tally    lookups.Tally
 	Services map[string][]string // of the nodes that have rows
-	Exact    bool                `cbor:",omitempty"` // Gaps includes the members that have left or were removed, unlike in release 0.7.0
+	Exact    bool                `cbor:",omitempty"` // as in InquiryReply
 	// Matched lists the patterns of the request that match an agent that has answered.
 	Matched []string `cbor:",omitempty"`
-	// Enrolled and ForgetsRemoved are those of InquiryReply.
-	Enrolled       map[string]inquiry.Enrolled `cbor:",omitempty"`
-	ForgetsRemoved bool                        `cbor:",omitempty"`
+	// Enrolled is that of InquiryReply.
+	Enrolled map[string]inquiry.Enrolled `cbor:",omitempty"`
 }

@@ -92,7 +92,7 @@ type ForceLeaveRequest struct {
 	WAN   bool
 }
 
-// ForceLeaveReply has a warning if the request has changed nothing. Releases up to 0.7.0 send an empty reply.
+// ForceLeaveReply has a warning if the request has changed nothing.
 type ForceLeaveReply struct {
 	Warnings warning.List `cbor:",omitempty"`
 }

@@ -110,10 +110,10 @@ type QueryExecuteReply struct {
 	// set. Without Brief, the request fails in that situation.
 	Unknown []string `cbor:",omitempty"`
 	// Parent reports that another query has a name below this one, as primary.db is below db. It is set only if the request has
-	// Brief. Such a request gets an empty reply instead of an error if no query has the name itself. Release 0.5.0 never sets it.
+	// Brief. Such a request gets an empty reply instead of an error if no query has the name itself.
 	Parent bool `cbor:",omitempty"`
 	// Applied is a position that the server had reached before it read the result. Leads reports that the server was the confirmed
-	// leader, whose result is right even below the request's Floor, as after all disks were put back. Release 0.5.0 sets neither.
+	// leader, whose result is right even below the request's Floor, as after all disks were put back.
 	Applied query.Position `cbor:",omitempty"`
 	Leads   bool           `cbor:",omitempty"`
 	// Remote is like Applied for the log of Datacenter, after a failover.

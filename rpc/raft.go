@@ -121,7 +121,7 @@ type RaftDemoteRequest struct {
 type RaftDemoteReply struct {
 	Granted bool
 	Reason  string // why the request was refused; shown to operators
-	// Applied is the leader's index when it grants the request. Leaders before 0.6.0 send none.
+	// Applied is the leader's index when it grants the request.
 	Applied uint64 `cbor:",omitempty"`
 }
 
@@ -144,7 +144,7 @@ type RaftHistoryReply struct {
 	Server     lineage.Server
 	Names      map[string]string // the node names of Server.Voters by ID, which a server with an old disk may not know
 	Epoch      uint64
-	Datacenter string          `cbor:",omitempty"` // from the server's configuration; releases up to 0.7.0 omit it
+	Datacenter string          `cbor:",omitempty"` // from the server's configuration
 	Dropped    *DroppedHistory `cbor:",omitempty"` // nil unless the cluster has yet to exceed a history that this server has dropped
 	Report     lineage.Report
 	Dismissed  []string `cbor:",omitempty"` // the IDs of the rivals that an operator has removed at this server's side
@@ -209,10 +209,9 @@ type RaftServer struct {
 	ProtocolVersion string
 	Voter           bool
 	LastIndex       uint64
-	// Status is the server's gossip status: "alive", "failed" or "left". It is "" if the server is not in the gossip pool, or if an
-	// earlier release sent the reply.
+	// Status is the server's gossip status: "alive", "failed" or "left". It is "" if the server is not in the gossip pool.
 	Status string `cbor:",omitempty" json:"-"`
-	// CatalogName is the node name in the catalog of another server that is not in the gossip pool. Releases up to 0.7.0 omit it.
+	// CatalogName is the node name in the catalog of another server that is not in the gossip pool.
 	CatalogName string `cbor:",omitempty" json:"-"`
 }
 

@@ -62,7 +62,7 @@ type Target struct {
 	Token      string
 	// DataID identifies the cluster that originally created a datacenter's ACLs and config entries. If it is set and differs from
 	// the receiver's data ID, the request fails. Secondary datacenters set it so that they do not replicate from a primary that has
-	// lost its data. Release 0.2.0 ignores it.
+	// lost its data.
 	DataID string `cbor:",omitempty" json:"-"`
 }
 
@@ -119,11 +119,10 @@ type ReadMeta struct {
 	Age time.Duration
 	// DataChecked reports that the server has verified the request's Target.DataID against its own data.
 	DataChecked bool `cbor:",omitempty" json:"-"`
-	// DataCluster is the ID of the raft cluster that holds the checked data, and DataIndex is its leader's applied index. Release
-	// 0.3.0 omits both.
+	// DataCluster is the ID of the raft cluster that holds the checked data, and DataIndex is its leader's applied index.
 	DataCluster string `cbor:",omitempty" json:"-"`
 	DataIndex   uint64 `cbor:",omitempty" json:"-"`
-	// DataSince is the index at which that leader took over, and DataReign uniquely identifies its term. Release 0.4.0 omits both.
+	// DataSince is the index at which that leader took over, and DataReign uniquely identifies its term.
 	DataSince uint64 `cbor:",omitempty" json:"-"`
 	DataReign int64  `cbor:",omitempty" json:"-"`
 }

@@ -14,7 +14,7 @@ type StatusRequest struct {
 	// Awaited makes the call fail if there is no leader, so that the router retries until a leader
 	// is elected.
 	Awaited bool
-	// Remote asks for the state of the remote datacenters in LeaderReply.Remote. Earlier releases ignore it.
+	// Remote asks for the state of the remote datacenters in LeaderReply.Remote.
 	Remote bool `cbor:",omitempty"`
 }
 

@@ -4,8 +4,7 @@ import (
 	"consul.internal/internal/fault"
 )
 
-// CatalogSync applies a batch of catalog changes in one call. Servers running release 0.1.0 do
-// not support it and return fault.NotFound.
+// CatalogSync applies a batch of catalog changes in one call.
 var CatalogSync = Method[SyncRequest, SyncReply]{Name: "Catalog.Sync"}
 
 // MaxSyncChanges is the largest number of changes in one SyncRequest.

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"consul.internal/acl"
@@ -54,11 +53,5 @@ func NextTokens(ctx context.Context, c Caller, in ACLTokenListRequest, before []
 		return new(ACLTokensReply), nil
 	}
 	in.MinIndex, in.After = 0, strings.ToLower(before[len(before)-1].AccessorID)
-	page, err := Call(ctx, c, ACLTokenList, &in)
-	if err != nil {
-		return nil, err
-	}
-	// A server of release 0.7.0 starts from the beginning, so the filter is applied again.
-	page.Tokens = slices.DeleteFunc(slices.Clone(page.Tokens), func(t *acl.Token) bool { return strings.ToLower(t.AccessorID) <= in.After })
-	return page, nil
+	return Call(ctx, c, ACLTokenList, &in)
 }

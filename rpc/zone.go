@@ -38,8 +38,7 @@ type ZoneApplyRequest struct {
 	Upload string
 	Part   int
 	More   bool
-	// DryRun marks the last part, and makes the leader validate the write without applying it. The caller also sets More, so that
-	// release 0.3.0, which ignores DryRun, writes nothing.
+	// DryRun marks the last part, and makes the leader validate the write without applying it. The caller also sets More.
 	DryRun bool `cbor:",omitempty"`
 }
 
@@ -63,9 +62,8 @@ type ZoneListRequest struct {
 	ReadOptions
 	Complete bool   `cbor:",omitempty"` // fail, rather than omit a zone that the token may not read
 	Since    uint64 `cbor:",omitempty"` // list only the zones with a greater ModifyIndex
-	// KnowsTypes says that the caller supports forwarded and secondary zones, as all callers do since release 0.4.0. An older
-	// caller would mistake some of these zones for empty zones; see dnszone.Description.RefuseRead. Those zones are listed only if
-	// KnowsTypes or Complete is set.
+	// KnowsTypes is always set, because release 0.8.0 otherwise omits forwarded and empty secondary zones. Delete this when 0.8.0
+	// is no longer supported.
 	KnowsTypes bool `cbor:",omitempty"`
 	Aliases    bool `cbor:",omitempty"` // also fill ZoneListReply.LooseAliases
 }
@@ -86,8 +84,7 @@ type ZoneListReply struct {
 type ZoneRecordsRequest struct {
 	ReadOptions
 	Zone, Name string
-	// KnowsTypes is as in ZoneListRequest. Without it, the request fails for a zone that the caller would mistake for an empty
-	// zone.
+	// KnowsTypes is as in ZoneListRequest.
 	KnowsTypes bool `cbor:",omitempty"`
 }
 

@@ -22,14 +22,13 @@ type UnansweredRequest struct {
 	Local  bool // the other servers of the datacenter are not asked
 }
 
-// Lack is the missing permission, token or upgrade that keeps an agent from answering queries for a DNS zone.
+// Lack is the missing permission or token that keeps an agent from answering queries for a DNS zone.
 type Lack string
 
 const (
 	LacksZone    Lack = "dns_zone:read"
 	LacksService Lack = "service:read" // needed when a zone is forwarded to a service
 	LacksToken   Lack = "token"        // the anonymous token gets forwarded zones only if it may read a service
-	LacksRelease Lack = "release"      // only servers up to 0.6.0 report it, for client agents of 0.3.0
 )
 
 // ZoneCause is a reason why an agent might not answer queries for a DNS zone.
@@ -70,8 +69,6 @@ func (u *AffectedAgents) Problem() string {
 			u.Datacenter, who, u.Zone, u.Service)
 	case LacksToken:
 		why = "they have no DNS token"
-	case LacksRelease:
-		why = "their release does not forward zones"
 	case LacksZone:
 		if u.Tokenless {
 			why = "they have no DNS token, or it lacks dns_zone:read"
@@ -88,8 +85,6 @@ func (c ZoneCause) Remedy() string {
 		return fmt.Sprintf(`add service %q { policy = "read" } to that token`, c.Service)
 	case LacksToken:
 		return "set acl.tokens.dns there"
-	case LacksRelease:
-		return "upgrade them to release 0.4.0"
 	case LacksZone:
 	}
 	return fmt.Sprintf(`add dns_zone %q { policy = "read" } to that token`, c.Zone)

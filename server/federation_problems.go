@@ -81,7 +81,7 @@ func replicationProblems(dc condition.Datacenter) []condition.ReportedProblem {
 		p = p.Advising(`: restore a snapshot in %s, or run "consul federation accept %s" in %s`, dc.Primary, shell.Args(dc.Primary), dc.Datacenter)
 	case len(r.Failing) > 0:
 		p.Text = fmt.Sprintf("replication of %s from %s fails", strings.Join(r.Failing, ", "), dc.Primary)
-		if r.Error != "" { // release 0.7.0 sends none
+		if r.Error != "" {
 			p.Text += " (" + reach.Clip(r.Error) + ")"
 		}
 		if r.Denied {

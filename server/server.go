@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/internal/logx"
 	"consul.internal/mesh/authority"
 	"consul.internal/model/roster"
 	"consul.internal/rpc"
@@ -43,7 +42,6 @@ type Server struct {
 	inquiries   *inquiryops.Ops
 	checkers    *checkscheduler.Scheduler
 	previews    chan struct{} // limits the previews that run at once
-	oldAgentLog logx.Throttle
 }
 
 // streamHandler serves a stream until it ends.
@@ -149,7 +147,6 @@ func (s *Server) registerHandlers() {
 	handleKeys(s)
 	handlePages(s)
 	handleCA(s)
-	s.streams[rpc.ViewSubscribe.Name] = s.refuseOldAgent
 	s.streams[rpc.SnapshotSave.Name] = s.snapshotSave
 	s.streams[rpc.SnapshotRestore.Name] = s.snapshotRestore
 }

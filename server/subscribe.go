@@ -2,13 +2,10 @@ package server
 
 import (
 	"context"
-	"time"
 
 	"consul.internal/acl"
-	"consul.internal/rpc"
 	"consul.internal/rpc/push"
 	"consul.internal/view"
-	"go.uber.org/zap"
 )
 
 // Subscribe opens a subscription session for another agent. Depending on r.Datacenter, the session is served
@@ -25,12 +22,4 @@ func (s *Server) Subscribe(ctx context.Context, r push.Request, wake func()) (vi
 		return s.deps.Relay(ctx, r.Datacenter, &r.Limit, wake)
 	}
 	return s.deps.Relay(ctx, r.Datacenter, nil, wake)
-}
-
-// refuseOldAgent answers rpc.ViewSubscribe with the advice to upgrade. It also logs that advice, at most once a minute.
-func (s *Server) refuseOldAgent(ctx context.Context, _ rpc.Stream) error {
-	if s.oldAgentLog.Allow(time.Minute) {
-		s.Log.Warn("an agent runs an unsupported release", zap.Stringer("from", rpc.SourceFrom(ctx)), zap.Error(push.ErrOldAgent))
-	}
-	return push.ErrOldAgent
 }

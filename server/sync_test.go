@@ -3,15 +3,11 @@ package server_test
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
-	"consul.internal/server"
-	"consul.internal/server/backend"
 	"consul.internal/test/servertest"
 )
 
@@ -59,32 +55,6 @@ func TestSyncIntoAnotherNode(t *testing.T) {
 	}
 }
 
-// TestRenameBesideOldServer checks that no server moves services while one of release 0.5.0 would delete them.
-func TestRenameBesideOldServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, st, upgrade := servertest.BesideServerOf(t, capability.Threshold, backend.Config{Datacenter: "dc1"}, server.Deps{})
-		node := func(name string) *catalog.Node {
-			return &catalog.Node{ID: servertest.NodeID, Name: name, Address: "10.0.0.1"}
-		}
-		for _, moves := range []bool{false, true} {
-			for _, reg := range []catalog.Registration{
-				{Node: node("old"), Service: &catalog.Service{Name: "web"}}, {Node: node("new"), Move: true},
-			} {
-				servertest.Do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
-			}
-			if got := st.State().HasService("web"); got != moves {
-				t.Errorf("the service has moved: %t, want %t", got, moves)
-			}
-			late := catalog.Registration{Node: node("old"), If: node("old").Unchanged()}
-			if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: late}); !errors.Is(err, fault.Conflict) {
-				t.Errorf("a write to the former name returned %v, want a conflict", err)
-			}
-			upgrade()
-			time.Sleep(2 * time.Second) // the store caches the servers' level
-		}
-	})
-}
-
 func TestNodeIsReadInPages(t *testing.T) {
 	s, _ := servertest.Open(t, true, 20*time.Second)
 	for _, id := range []string{"b", "a"} {
@@ -100,5 +70,22 @@ func TestNodeIsReadInPages(t *testing.T) {
 		if out := servertest.Do(t, s, rpc.HealthNode, in); len(out.Checks) != 1 || out.Checks[0].CheckID != want.id || out.Next != want.next {
 			t.Errorf("the checks from %q: got %+v, want %+v", from, out, want)
 		}
+	}
+}
+
+func TestRenameMovesServices(t *testing.T) {
+	s, st := servertest.Open(t, true, time.Minute)
+	node := func(name string) *catalog.Node {
+		return &catalog.Node{ID: servertest.NodeID, Name: name, Address: "10.0.0.1"}
+	}
+	for _, reg := range []catalog.Registration{{Node: node("old"), Service: &catalog.Service{Name: "web"}}, {Node: node("new"), Move: true}} {
+		servertest.Do(t, s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: reg})
+	}
+	if !st.State().HasService("web") {
+		t.Error("the service has not moved")
+	}
+	late := catalog.Registration{Node: node("old"), If: node("old").Unchanged()}
+	if _, err := rpc.Call(t.Context(), s, rpc.CatalogRegister, &rpc.RegisterRequest{Registration: late}); !errors.Is(err, fault.Conflict) {
+		t.Errorf("a write to the former name returned %v, want a conflict", err)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
-	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
@@ -18,8 +17,8 @@ import (
 )
 
 const (
-	// upgradePause is how often the leader checks whether all servers support virtual addresses.
-	upgradePause = 2 * time.Second
+	// virtualPause is the pause between two attempts to enable virtual addresses.
+	virtualPause = 2 * time.Second
 	// maxManual is the maximum number of manually assigned virtual addresses per service.
 	maxManual = 64
 )
@@ -28,11 +27,6 @@ const (
 func (s *Server) changeVirtual(ctx context.Context, c *fsm.ChangeVirtual) (out state.ManualResult, err error) {
 	if err := s.CheckMesh(); err != nil {
 		return out, err
-	}
-	if on, _ := s.Store.State().Virtual(nil); !on {
-		if err := s.Store.RequireLevel(capability.Mesh); err != nil {
-			return out, err
-		}
 	}
 	err = s.Write(ctx, func(ctx context.Context) (uint64, error) {
 		result, index, err := store.Apply(ctx, s.Store, fsm.TypeVirtual, c)
@@ -43,16 +37,15 @@ func (s *Server) changeVirtual(ctx context.Context, c *fsm.ChangeVirtual) (out s
 }
 
 // prepareVirtual turns virtual addresses on before the first registration that needs one. If that
-// fails, as during an upgrade, EnableVirtual does it later.
+// fails, EnableVirtual does it later.
 func (s *Server) prepareVirtual(ctx context.Context) {
 	if on, _ := s.Store.State().Virtual(nil); !on {
 		_, _ = s.changeVirtual(ctx, new(fsm.ChangeVirtual))
 	}
 }
 
-// EnableVirtual runs on the leader and enables virtual addresses for mesh services that were
-// registered while some servers ran an older release. If there are no such services it writes
-// nothing, so the older release can still read the cluster's data.
+// EnableVirtual runs on the leader and enables virtual addresses if a mesh service lacks one, as in the data of
+// an early release. Otherwise it writes nothing.
 func (s *Server) EnableVirtual(ctx context.Context) {
 	for logged := false; ctx.Err() == nil && s.CheckMesh() == nil; {
 		ws := memdb.NewWatchSet()
@@ -60,7 +53,7 @@ func (s *Server) EnableVirtual(ctx context.Context) {
 			_ = ws.WatchCtx(ctx) // keep watching: a restore may disable virtual addresses again
 			continue
 		}
-		if _, err := s.changeVirtual(ctx, new(fsm.ChangeVirtual)); err != nil && sleep.For(ctx, upgradePause) && !logged {
+		if _, err := s.changeVirtual(ctx, new(fsm.ChangeVirtual)); err != nil && sleep.For(ctx, virtualPause) && !logged {
 			logged = true
 			s.Log.Warn("could not assign virtual addresses to the services of the mesh; "+
 				"retrying, and built-in proxies refuse connections meanwhile", zap.Error(err))

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/version"
 	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/history"
@@ -22,19 +23,8 @@ const enqueueTimeout = 10 * time.Second
 
 // Register registers a node, a service and checks. It returns the index of the log entry.
 func (s *Store) Register(ctx context.Context, r *catalog.Registration) (uint64, error) {
-	if err := s.state.CheckNode(r.If); err != nil { // the only check while older servers remain; it also keeps the log short
+	if err := s.state.CheckNode(r.If); err != nil { // the command checks it again, but this keeps the log short
 		return 0, err
-	}
-	if (r.If != nil || r.Move) && s.RequireLevel(capability.Renames) != nil {
-		plain := *r
-		plain.If, plain.Move = nil, false // older servers would ignore them
-		r = &plain
-	}
-	if len(r.Grace) > 0 && s.RequireLevel(capability.Outage) != nil {
-		plain := *r
-		// Older servers ignore Grace and would end the checks' sessions. Clear it, so that all servers apply the entry alike.
-		plain.Grace = nil
-		r = &plain
 	}
 	_, index, err := s.apply(ctx, fsm.TypeRegister, r)
 	return index, err
@@ -45,11 +35,6 @@ func (s *Store) Register(ctx context.Context, r *catalog.Registration) (uint64, 
 func (s *Store) Deregister(ctx context.Context, d *catalog.Deregistration) (uint64, error) {
 	if err := s.state.CheckNode(d.If); err != nil { // as in Register
 		return 0, err
-	}
-	if d.If != nil && s.RequireLevel(capability.Renames) != nil {
-		plain := *d
-		plain.If = nil
-		d = &plain
 	}
 	_, index, err := s.apply(ctx, fsm.TypeDeregister, d)
 	return index, err
@@ -88,6 +73,9 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 	body, left, err := s.fsm.Trim(body, shared)
 	if err != nil {
 		return nil, 0, fault.With(fault.Invalid, err)
+	}
+	if len(left) > 0 && shared.IsUnsupported() && t.HasRevisions() { // a forwarded zone, for example, would become an empty one
+		return nil, 0, fault.Newf(fault.Conflict, "a server cannot store this change: %s", version.UpgradeAdvice)
 	}
 	if len(left) > 0 {
 		s.logger.Warn("left fields out of a write, because some servers run a version that does not know them; "+

@@ -14,7 +14,6 @@ import (
 	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/snapfile"
-	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/store/state"
 )
@@ -104,14 +103,8 @@ func (s *Store) Restore(ctx context.Context, r io.Reader) error {
 	if err != nil {
 		return fault.With(fault.Invalid, err)
 	}
-	level := fresh.Snapshot().Level()
-	if fresh.Promotion(nil) != nil && s.state.Promotion(nil) == nil {
-		level = max(level, capability.Federation)
-	}
-	if level > capability.Mesh || (level == capability.Mesh && s.CA() == nil) {
-		if err := s.RequireLevel(level); err != nil {
-			return err
-		}
+	if err := s.RequireLevel(fresh.Snapshot().Level()); err != nil {
+		return err
 	}
 	if fresh.Cluster().ID != s.state.Cluster().ID {
 		index = jumpedIndex(index, saved.Meta)
@@ -139,7 +132,7 @@ func (s *Store) replaceState(ctx context.Context, st *state.State, index uint64,
 		return err
 	}
 	index = max(index, n.LastIndex()+restoreGap) // raft uses a higher index for the restore
-	out, size, err := s.writeImage(st, s.state.Cluster(), s.readSharedLevel(), index, replaced)
+	out, size, err := s.writeImage(st, s.state.Cluster(), index, replaced)
 	if err != nil {
 		return err
 	}
@@ -170,19 +163,17 @@ func (s *Store) isPrimary(c state.Cluster) bool {
 }
 
 // writeImage prepares st for a restore, and encodes it as a snapshot with the given index. It returns a temporary file, rewound to
-// the start. The argument into describes the destination cluster, and shared is the capability level that all its servers support.
-func (s *Store) writeImage(st *state.State, into state.Cluster, shared capability.Level, index uint64,
+// the start. The argument into describes the destination cluster.
+func (s *Store) writeImage(st *state.State, into state.Cluster, index uint64,
 	replaced []dnszone.Mark) (out *os.File, size int64, err error) {
-	c := restoredInto(into, st.Cluster(), shared)
-	if c.RestoredAt = 0; shared >= capability.Continuity {
-		c.RestoredAt = index + 1
-	}
+	c := restoredInto(into, st.Cluster())
+	c.RestoredAt = index + 1
 	tx := st.Begin(index)
 	tx.ReplaceCluster(c)
 	// Raise the DNS zone serials in the primary datacenter; secondaries replicate them. Also raise them in a former primary with
 	// unsaved changes, which may still have to tell the new primary which serials to exceed.
 	if s.isPrimary(c) || (c.Promotion != nil && c.Promotion.Unsaved) {
-		if err := tx.JumpSerials(time.Now(), replaced, shared >= capability.Continuity); err != nil {
+		if err := tx.JumpSerials(time.Now(), replaced); err != nil {
 			tx.Abort()
 			return nil, 0, err
 		}

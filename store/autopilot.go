@@ -13,7 +13,6 @@ import (
 
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/store/fsm"
@@ -269,13 +268,9 @@ func (p *delegate) RemoveFailedServer(sv *autopilot.Server) {
 	p.s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(p.s.ctx, enqueueTimeout)
 		defer cancel()
-		heldBack := p.s.RequireLevel(capability.RemovedServers) != nil
 		err := p.s.Members().noteFailed(ctx, sv)
 		if err == nil {
 			err = p.s.Members().RemoveServer(ctx, string(sv.ID))
-		}
-		if err == nil && heldBack { // it may have been the only server of an earlier release
-			err = p.s.Members().noteFailed(ctx, sv)
 		}
 		if err != nil {
 			p.s.logger.Warn("autopilot could not remove a failed server from raft; retrying. "+

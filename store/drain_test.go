@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"consul.internal/internal/version"
 	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
+	"consul.internal/model/lineage"
 	"consul.internal/rpc"
 )
 
@@ -48,48 +48,12 @@ func withDeadMember(t *testing.T) (s *Store, setLevel func(capability.Level)) {
 	}
 }
 
-func TestLevelOfServerOutsideThePool(t *testing.T) {
+func TestEndedDrainIsNotLoggedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, setLevel := withDeadMember(t)
-		for _, tt := range []struct {
-			node, id, version string
-			want              bool
-		}{
-			{"c", "cccccccc-1111-1111-1111-111111111111", version.Version, false},
-			{"b", otherID, "1.21.0-dev", false},
-			{"b", otherID, "1.21.0+0.3.0", true},
-			{"b", otherID, version.Version, true},
-		} {
-			if _, err := s.Register(t.Context(), &catalog.Registration{
-				Node:    &catalog.Node{ID: tt.id, Name: tt.node, Address: "127.0.0.2"},
-				Service: &catalog.Service{ID: "consul", Name: "consul", Meta: map[string]string{"version": tt.version}},
-			}); err != nil {
-				t.Fatal(err)
-			}
-			if err := s.RequireLevel(capability.Steering); (err == nil) != tt.want {
-				t.Errorf("%+v: RequireLevel = %v, want success: %t", tt, err, tt.want)
-			}
-			if tt.version != version.Version && s.RequireLevel(capability.Continuity) == nil {
-				t.Errorf("%+v has the level of release 0.4.0", tt)
-			}
-		}
-		if err := s.RequireLevel(capability.Latest); err != nil {
-			t.Errorf("this release does not have its own level: %v", err)
-		}
-		setLevel(capability.Mesh)
-		if s.RequireLevel(capability.Steering) == nil {
-			t.Error("the catalog overrules the gossip pool")
-		}
-	})
-}
-
-func TestDrainEndsBesideOldServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, setLevel := withDeadMember(t)
+		s, _ := withDeadMember(t)
 		if _, err := s.StartDrain(t.Context(), &catalog.Drain{ID: "x", Zone: "b", Until: time.Now().Add(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
-		setLevel(capability.Mesh)
 		if d, err := s.EndDrain(t.Context(), "x"); d == nil || err != nil {
 			t.Errorf("ended %v: %v", d, err)
 		}
@@ -105,4 +69,8 @@ type newPeer struct{ noPeers }
 
 func (newPeer) Stats(context.Context, string) (*rpc.RaftStatsReply, error) {
 	return new(rpc.RaftStatsReply), nil
+}
+
+func (newPeer) History(_ context.Context, m lineage.Machine, _ *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
+	return &rpc.RaftHistoryReply{Server: lineage.Server{ID: m.ID, Address: m.Address}}, nil
 }

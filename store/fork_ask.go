@@ -111,7 +111,6 @@ func (f *Forks) ask(ctx context.Context, n *node, own *rpc.RaftHistoryReply, m l
 	case f.s.isForeign(r.ClusterID):
 		return nil, fault.Newf(fault.Conflict, "it belongs to cluster %s", r.ClusterID)
 	}
-	r.Server.Address = cmp.Or(r.Server.Address, m.Address) // release 0.6.0 sends none
 	if r.Server.Machine() == own.Server.Machine() {
 		return nil, fault.Newf(fault.Unavailable, "the address %s leads to this server", m.Address)
 	}
@@ -190,5 +189,5 @@ func (f *Forks) askAll(ctx context.Context, n *node, own *rpc.RaftHistoryReply,
 	return slices.CompactFunc(answers, func(a, b *rpc.RaftHistoryReply) bool { return order(a, b) == 0 }), outdated
 }
 
-// isUnknownOperation reports whether a server runs release 0.5.0, which cannot tell its history.
+// isUnknownOperation reports whether a server runs an unsupported release that cannot tell its history.
 func isUnknownOperation(err error) bool { return errors.Is(err, fault.NotFound) }

@@ -99,7 +99,7 @@ func (f *Forks) CheckSnapshot(in *raft.InstallSnapshotRequest, sent []byte) erro
 }
 
 // checkLeader judges a message of a leader, which shows that its log contains entries. leader is nil for a pipeline, and for
-// release 0.5.0.
+// an unsupported release.
 func (f *Forks) checkLeader(n *node, from raft.RPCHeader, term uint64, leader *leaderLog, entries []lineage.Mark) error {
 	self := f.server(n)
 	own := self.Lineage
@@ -157,8 +157,6 @@ func (f *Forks) checkNewServer(ctx context.Context, m lineage.Machine) error {
 	own := f.describe(n)
 	r, err := f.ask(ctx, n, own, m)
 	switch {
-	case isUnknownOperation(err):
-		return nil
 	case err != nil:
 		return fault.Newf(fault.Unavailable, "could not ask server %s which history of the data it holds: %w", m.ID, err)
 	case r.Server.Address != m.Address:

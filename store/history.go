@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/history"
 	"consul.internal/store/fsm"
 )
@@ -31,12 +30,9 @@ func WithUndo(ctx context.Context, u Undo) context.Context {
 	return context.WithValue(ctx, undoKey{}, &u)
 }
 
-// KeepsHistory reports whether changes enter the lasting history, which requires support on all servers.
-func (s *Store) KeepsHistory() bool { return s.RequireLevel(capability.Continuity) == nil }
-
 // stamp returns the time and author for a command, or nil if its changes stay out of the lasting history.
 func (s *Store) stamp(ctx context.Context, t fsm.Type) *history.Stamp {
-	if !t.HasRevisions() || !s.KeepsHistory() {
+	if !t.HasRevisions() {
 		return nil
 	}
 	stamp := &history.Stamp{Time: time.Now().UnixMilli(), Author: history.AuthorOf(ctx)}
@@ -53,8 +49,7 @@ func (s *Store) stamp(ctx context.Context, t fsm.Type) *history.Stamp {
 const allWriters = math.MaxInt32
 
 // admitRevision lets ordinary writes run concurrently but gives an undo exclusive access, so that no write comes between the
-// undo's check and its log entry. The check cannot be part of the entry, because release 0.3.0 would replay that entry without
-// it. Call done after the write.
+// undo's check and its log entry. Call done after the write.
 func (s *Store) admitRevision(ctx context.Context) (done func(), err error) {
 	u, undoes := ctx.Value(undoKey{}).(*Undo)
 	if undoes && u.DryRun {

@@ -28,17 +28,13 @@ import (
 // example for lack of memory.
 const maxRestoreAttempts = 6
 
-// announceRestore commits the epoch, index and zone serials of a state that is about to be restored. It does nothing if any server
-// is too old to store this announcement.
+// announceRestore commits the epoch, index and zone serials of a state that is about to be restored.
 func (s *Store) announceRestore(ctx context.Context, n *node, st *state.State, index uint64) error {
-	if s.readSharedLevel() < capability.Continuity {
-		return nil
-	}
 	r := &state.PendingRestore{Epoch: st.Cluster().Epoch, Index: index, Serials: st.ZoneMarks(), Attempt: 1}
 	if former := s.state.Cluster().Restoring; former != nil {
 		r.Attempt += former.Attempt
 	}
-	cmd, err := s.fsm.EncodeAt(fsm.TypeCluster, fsm.InitCluster{Restoring: r}, capability.Continuity, 0)
+	cmd, err := s.fsm.Encode(fsm.TypeCluster, fsm.InitCluster{Restoring: r}, capability.Oldest)
 	if err == nil {
 		err = s.await(ctx, n, n.Apply(cmd, enqueueTimeout)) // not s.apply, which fails while restoreOwnState holds s.writes
 	}
@@ -59,7 +55,7 @@ func (s *Store) withdrawRestore(ctx context.Context) {
 }
 
 func (s *Store) clearRestoring(ctx context.Context) error {
-	_, _, err := s.applyAtLeast(ctx, capability.Continuity, fsm.TypeCluster, fsm.InitCluster{Restoring: &state.PendingRestore{}})
+	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Restoring: &state.PendingRestore{}})
 	return err
 }
 

@@ -226,8 +226,8 @@ func quorumSent(sent map[raft.ServerID]time.Time, voters int, known []raft.Serve
 	return times[others-1]
 }
 
-// voters returns the total number of voters, the IDs of the other voters, and those among them whose release
-// supports leases.
+// voters returns the total number of voters, the IDs of the other voters, and those among them whose release is known to be
+// supported. Only those are trusted to withhold their votes.
 func (l *lease) voters() (all int, others, known []raft.ServerID) {
 	n := l.s.node.Load()
 	if n == nil {
@@ -247,7 +247,7 @@ func (l *lease) voters() (all int, others, known []raft.ServerID) {
 			continue
 		}
 		others = append(others, sv.ID)
-		keeps := func(c Candidate) bool { return c.ID == string(sv.ID) && c.Level >= capability.Lease }
+		keeps := func(c Candidate) bool { return c.ID == string(sv.ID) && c.Level >= capability.Oldest }
 		if slices.ContainsFunc(pool, keeps) {
 			known = append(known, sv.ID)
 		}

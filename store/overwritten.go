@@ -2,8 +2,8 @@ package store
 
 import "go.uber.org/zap"
 
-// Forks keeps a leader from replacing committed entries. This file is the last resort for a case that it cannot see: a leader of
-// release 0.5.0 with another history, whose snapshot ends in a term that fits this server's log.
+// Forks keeps a leader from replacing committed entries. This file is the last resort for a case that it cannot see: a leader with
+// another history and too short a lineage, whose snapshot ends in a term that fits this server's log.
 
 // warnOverwritten logs that the leader has overwritten entries that this server had committed.
 func (s *Store) warnOverwritten(first, last uint64) {

@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 
-	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/store/fsm"
 )
@@ -16,14 +15,8 @@ func (s *Store) RecordPromotion(ctx context.Context, r *promotion.Record, source
 }
 
 // RecordOwnPromotion is like RecordPromotion, for the datacenter being promoted. It also sets JumpDue, so that the DNS zone serials
-// get raised: the zones may lack the former primary's last changes. While any server runs release 0.3.0, that flag is set only in
-// this server's memory.
+// get raised: the zones may lack the former primary's last changes.
 func (s *Store) RecordOwnPromotion(ctx context.Context, r *promotion.Record, source string) error {
-	level := s.continuityOr(capability.First)
-	c := &fsm.SetPromotion{Record: *r, Source: source, JumpDue: level == capability.Continuity}
-	if !c.JumpDue {
-		s.jumpDue.Store(true)
-	}
-	_, _, err := s.applyAtLeast(ctx, level, fsm.TypePromotion, c)
+	_, _, err := s.apply(ctx, fsm.TypePromotion, &fsm.SetPromotion{Record: *r, Source: source, JumpDue: true})
 	return err
 }

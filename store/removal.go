@@ -97,7 +97,7 @@ func (m Members) Answers(ctx context.Context, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
 	_, err = m.s.forks.ask(ctx, n, m.s.forks.describe(n), lineage.Machine{ID: id, Address: string(servers[i].Address)})
-	return err == nil || isUnknownOperation(err)
+	return err == nil
 }
 
 // RemoveSilent is like RemoveServer for a follower that has acknowledged no heartbeat for d. It returns fault.Conflict if the follower

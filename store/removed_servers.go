@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
 
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
@@ -67,10 +66,6 @@ func (m Members) noteFailed(ctx context.Context, sv *autopilot.Server) error {
 }
 
 func (m Members) noteRemoved(ctx context.Context, r state.RemovedServer) error {
-	if m.s.RequireLevel(capability.RemovedServers) != nil { // the removal must not wait for the end of an upgrade
-		return nil
-	}
-	m.s.level.Store(nil) // an outdated level would trim the record from the command
 	return m.editRemoved(ctx, namedServer(r.Name), r)
 }
 

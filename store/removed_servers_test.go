@@ -9,10 +9,10 @@ import (
 	"consul.internal/model/capability"
 )
 
-func TestLastServerOfEarlierReleaseIsRemembered(t *testing.T) {
+func TestRemovedServerIsRemembered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, setLevel := withDeadMember(t)
-		setLevel(capability.SignOn)
+		setLevel(capability.Oldest)
 		(&delegate{s: s}).RemoveFailedServer(&autopilot.Server{ID: otherID, Name: "b"})
 		synctest.Wait()
 		if !s.Members().IsRemoved("b") {

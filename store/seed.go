@@ -15,7 +15,6 @@ import (
 	"go.uber.org/zap"
 
 	"consul.internal/internal/snapfile"
-	"consul.internal/model/capability"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
@@ -106,9 +105,8 @@ func (s *Store) ignoreSeed(reason string) {
 // installSeed bootstraps an unused raft node from an archive, by delivering it a synthetic
 // InstallSnapshot request that names no leader.
 func (s *Store) installSeed(n *node, from *seed, clusterID string, servers raft.Configuration) error {
-	shared := sharedLevel(capability.Latest, s.cfg.NodeID, servers.Servers, s.deps.Pool())
 	index := jumpedIndex(from.index, from.meta)
-	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.founders()}, shared, index, s.state.ZoneMarks())
+	image, size, err := s.writeImage(from.state, state.Cluster{ID: clusterID, Expect: s.cfg.founders()}, index, s.state.ZoneMarks())
 	if err != nil {
 		return fmt.Errorf("could not restore %s: %w", s.cfg.Restore, err)
 	}

@@ -3,48 +3,35 @@ package store
 import (
 	"context"
 
-	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
 )
 
-// RecordSource stores the ID of the data set (ACLs and config entries) that this datacenter replicates from its primary. If any
-// server is too old for this field, it stores nothing and returns false.
-func (s *Store) RecordSource(ctx context.Context, id string) (bool, error) {
-	if s.sharedLevel() < capability.Outage {
-		return false, nil
-	}
+// RecordSource stores the ID of the data set (ACLs and config entries) that this datacenter replicates from its primary.
+func (s *Store) RecordSource(ctx context.Context, id string) error {
 	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Source: id})
-	return err == nil, err
+	return err
 }
 
-// RecordReplica stores this datacenter's replication record. If any server is too old for the record, it stores nothing and returns
-// false.
-func (s *Store) RecordReplica(ctx context.Context, r *promotion.Replica) (bool, error) {
-	if s.sharedLevel() < capability.Continuity {
-		return false, nil
-	}
+// RecordReplica stores this datacenter's replication record.
+func (s *Store) RecordReplica(ctx context.Context, r *promotion.Replica) error {
 	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{Replica: r})
-	return err == nil, err
+	return err
 }
 
 // RuleOutRestore records that no snapshot of a previous cluster will be restored into this cluster.
 func (s *Store) RuleOutRestore(ctx context.Context) error {
-	switch {
-	case s.State().Cluster().Epoch > 0:
+	if s.State().Cluster().Epoch > 0 {
 		return nil
-	case s.sharedLevel() < capability.Outage:
-		return fault.Newf(fault.Conflict, "some servers of the datacenter run an earlier release; upgrade them first")
 	}
 	_, _, err := s.apply(ctx, fsm.TypeCluster, fsm.InitCluster{NoRestore: true})
 	return err
 }
 
-// restoredInto returns the cluster record to use after a restore. now is the current record, and saved is the archive's. shared is
-// the capability level that all servers support. If that level is high enough, the result preserves saved.DataID.
-func restoredInto(now, saved state.Cluster, shared capability.Level) state.Cluster {
+// restoredInto returns the cluster record to use after a restore. now is the current record, and saved is the archive's. The result
+// preserves saved.DataID.
+func restoredInto(now, saved state.Cluster) state.Cluster {
 	c := saved
 	c.ID, c.Expect, c.Epoch = now.ID, now.Expect, max(now.Epoch, saved.Epoch)+1
 	c.Origin, c.Source, c.Restoring, c.Removed = "", "", nil, now.Removed
@@ -53,12 +40,6 @@ func restoredInto(now, saved state.Cluster, shared capability.Level) state.Clust
 	}
 	if now.Promotion.Last().Compare(saved.Promotion.Last()) >= 0 { // a restore does not undo a promotion
 		c.Promotion = now.Promotion
-	}
-	if shared < capability.Continuity {
-		c.Replica = promotion.Replica{}
-	}
-	if shared < capability.Outage {
-		return c
 	}
 	if origin := saved.FirstID(); origin != now.ID {
 		c.Origin = origin

@@ -99,11 +99,10 @@ func (f *Forks) updateFloor(g *startGate, n *node, answered func(id string)) (ah
 	var others []lineage.Server
 	floor := new(voteFloor)
 	f.askEach(f.s.ctx, n, own, f.everyMachine(own), func(id string, r *rpc.RaftHistoryReply, err error) {
-		if err == nil {
-			others = append(others, r.Server)
-		} else if !isUnknownOperation(err) {
+		if err != nil {
 			return
 		}
+		others = append(others, r.Server)
 		term, holder := lineage.Floor(own.Server, others)
 		if floor = (&voteFloor{term, holder.ID}); term > g.floor.Load().term { // it falls only when all have had their time
 			g.floor.Store(floor)

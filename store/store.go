@@ -97,7 +97,6 @@ type Store struct {
 	forks        *Forks
 	progress     progress
 	level        atomic.Pointer[cachedLevel]
-	jumpDue      atomic.Bool // DNS zone serials must be raised; see JumpDue
 	rounds       rounds
 	transfers    transfers
 	bootstrapper *Bootstrapper

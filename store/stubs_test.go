@@ -36,9 +36,8 @@ func (noPeers) Pledge(context.Context, string, *rpc.PledgeRequest) (*rpc.PledgeR
 
 func (noPeers) Stats(context.Context, string) (*rpc.RaftStatsReply, error) { return nil, errAlone }
 
-// History answers like release 0.5.0, so that a test can add a server by replacing Stats alone.
 func (noPeers) History(context.Context, lineage.Machine, *rpc.RaftHistoryRequest) (*rpc.RaftHistoryReply, error) {
-	return nil, fault.Newf(fault.NotFound, "unknown operation")
+	return nil, errAlone
 }
 
 func (noPeers) Sum(context.Context, string, *rpc.RaftSumRequest) (*rpc.RaftSumReply, error) {

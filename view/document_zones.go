@@ -145,11 +145,11 @@ func (s *feedSession) zonePatch(sub *feedSubscription, now *dnszone.Zone) (reset
 	}
 	var old *dnszone.Zone
 	if sent, _ := sub.sent.(*changefeed.Document); sub.answered && sub.visible {
-		old = zoneOf(sent).ForAgents()
+		old = zoneOf(sent)
 	} else if !sub.answered && sub.sum != 0 {
 		old = now.Version(sub.sum)
 	}
-	return old == nil, PatchChanges(now.ForAgents().PatchFrom(old))
+	return old == nil, PatchChanges(now.PatchFrom(old))
 }
 
 // PatchChanges splits a DNS zone patch into parts, and returns one feed change per part.

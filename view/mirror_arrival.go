@@ -15,7 +15,7 @@ const backlogTime = 100 * time.Millisecond
 // socket while the agent is stalled. A gap between events that exceeds connector.silenceLimit reveals such a stall, because a
 // running agent would have ended the session (see connector.watch). All times come from MirrorDeps.Clock.
 //
-// Event.Delay is more exact, but it misses a suspension of this machine, and servers before 0.6.0 do not support it.
+// Event.Delay is more exact, but it misses a suspension of this machine.
 type arrivals struct {
 	last      time.Time // when the previous event was read, or the session was opened
 	heldSince time.Time // when the last event before the agent's latest stall was read

@@ -39,7 +39,7 @@ func WithoutDefinitions(i *catalog.Instance) *catalog.Instance {
 	return &out
 }
 
-// instanceOf returns c's instance without check definitions, which servers that run release 0.3.0 still send.
+// instanceOf returns c's instance without check definitions, which records saved by release 0.3.0 can contain.
 func instanceOf(c changefeed.Change) *catalog.Instance { return WithoutDefinitions(c.Instance) }
 
 // scrubDefinitions removes any check definitions from the saved record r. It erases r from disk and saves it again with the content

@@ -7,8 +7,6 @@ package view
 // upstream session ends, since its next chain may be longer.
 type Detour struct {
 	Relays int `cbor:",omitempty"`
-	// Lossy has no effect. Servers up to 0.6.0 send it in a limit, and expect it back when they may repeat a refused request.
-	Lossy bool `cbor:",omitempty"`
 }
 
 // within reports whether d satisfies a subscriber's limit.

@@ -161,7 +161,7 @@ type Ask struct {
 	// Hurry asks a relay to reply immediately with Event.Unknown if it has no answer in memory. The subscription stays active.
 	Hurry bool `cbor:",omitempty"`
 	// Suspends promises that heartbeats do not confirm the service between the first and the last part of an update. They may then
-	// overtake the parts; see session_transfer.go. Servers of 0.7.0 ignore it.
+	// overtake the parts; see session_transfer.go.
 	Suspends bool `cbor:",omitempty"`
 
 	Sums   []uint64 `cbor:",omitempty"` // for KindFull: the fingerprint of each bucket

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/model/capability"
 )
 
 // This file contains the rules by which a server chooses one raft cluster for each datacenter name. The package comment explains them.
@@ -16,7 +15,7 @@ import (
 // clusterServer is a server together with the cluster that it announces. It is small enough for a gossip event.
 type clusterServer struct {
 	remoteServer
-	Cluster string // raft cluster ID; "" if the server has none yet, runs release 0.2.0, or is known only from disk
+	Cluster string // raft cluster ID; "" if the server has none yet, or is known only from disk
 	Origin  string `json:",omitempty"` // ID of the cluster that created the server's data, if restored
 }
 
@@ -146,11 +145,7 @@ func (c choice) running(servers []clusterServer) bool {
 // over only if it runs on the same machines.
 func (c choice) decide(servers []clusterServer, starting bool, announced ...announcement) choice {
 	if c.Cluster == "" {
-		// Do not choose while any server runs release 0.2.0, or ran it when it was last seen: a file that release 0.3.0 or 0.4.0 has
-		// saved may list such a server. It announces no cluster ID, so the only announced ID could belong to another cluster with
-		// the same datacenter name.
-		old := slices.ContainsFunc(servers, func(s clusterServer) bool { return s.Level < capability.Federation })
-		if s, ok := largest(servers, func(s clusterServer) bool { return s.Cluster != "" }); ok && !old {
+		if s, ok := largest(servers, func(s clusterServer) bool { return s.Cluster != "" }); ok {
 			return choice{Cluster: s.Cluster, Origin: s.origin(), Rank: cmp.Or(c.Rank, -time.Now().UnixMilli())}
 		}
 		return c

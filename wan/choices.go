@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/model/capability"
 )
 
 // tagChosen is the gossip tag in which a server lists its chosen cluster for each datacenter name that several clusters claim. A
@@ -108,7 +107,7 @@ type announcement struct {
 	choice
 	datacenter string
 	clash      bool   // servers of a duplicate cluster use the names of the chosen cluster's servers
-	replaced   string // the shortID of the sender's Replaced; servers before 0.6.0 announce none
+	replaced   string // the shortID of the sender's Replaced
 }
 
 // shortID returns a checksum of a cluster ID, or "" for no cluster. The tags have no room for a third whole ID.
@@ -280,12 +279,10 @@ func (k *choices) dispute(dc string, servers []clusterServer, announced []announ
 // admits reports whether the server s may enter the pool. If two clusters share a datacenter name, the servers of both are normally
 // admitted. The exception is a server that would take the member name of a server in the chosen cluster, and so keep that server
 // from rejoining. If such a server has no cluster ID yet, it must wait until it has one.
-//
-// A server of release 0.2.0 never gets a cluster ID. It is always admitted, so that it is reported as an unsupported release.
 func (k *choices) admits(s clusterServer) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c := k.chosen[s.Datacenter]
 	takesOver := c.isRestoredCopy(s) && (!k.mayRun[s.Datacenter] || c.onLink(s))
-	return s.Level < capability.Federation || s.Cluster == c.Cluster || !c.clashes(s) || takesOver
+	return s.Cluster == c.Cluster || !c.clashes(s) || takesOver
 }

@@ -51,8 +51,7 @@
 // a rule, the one with the most matching servers wins, and the smallest cluster ID breaks a tie.
 //
 //  1. No cluster is chosen. The server chooses at once among the clusters that it sees, and a larger cluster that appears later
-//     changes nothing. The choice gets the negated time as its rank, unless it inherits a rank from an ended choice. No choice is
-//     made while a listed server of that datacenter is too old to announce cluster IDs.
+//     changes nothing. The choice gets the negated time as its rank, unless it inherits a rank from an ended choice.
 //  2. A server of the chosen cluster is alive. The choice stays, whatever the duplicates are. If no live server of the cluster
 //     announces Origin any more, because a snapshot was restored into the cluster, Origin follows.
 //  3. The chosen cluster is down, and a restored copy is alive. The server switches to the copy and lowers Rank by one, because it

@@ -28,7 +28,6 @@ type machine struct {
 	name           string // the default is unique
 	id             string // the default is unique
 	at             string // another address
-	old            bool   // it runs release 0.2.0
 	origin         atomic.Int64
 	logs           *observer.ObservedLogs
 	*Pool
@@ -53,14 +52,12 @@ func (l *lab) boot(m *machine, join ...string) *machine {
 	}
 	core, logs := observer.New(zap.WarnLevel)
 	deps := withStubs(Deps{Logger: zap.New(core), Network: l.net.Host(c.Gossip.Bind.Addr().String())})
-	if !m.old {
-		c.Identity.Level = capability.Federation
-		deps.Cluster = func() (id, origin string) {
-			if n := m.origin.Load(); n > 0 {
-				origin = clusterID(int(n))
-			}
-			return clusterID(m.cluster), origin
+	c.Identity.Level = capability.Latest
+	deps.Cluster = func() (id, origin string) {
+		if n := m.origin.Load(); n > 0 {
+			origin = clusterID(int(n))
 		}
+		return clusterID(m.cluster), origin
 	}
 	p, err := New(c, deps)
 	if err != nil {
@@ -405,22 +402,6 @@ func TestNameIsFreeAgain(t *testing.T) {
 			})
 		})
 	}
-}
-
-// No cluster is chosen while the datacenter has a server of release 0.2.0, and such a server is always used.
-func TestOldServersAreUsed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
-		defer l.close()
-		hub := l.boot(&machine{dc: 1, cluster: 1, i: 1})
-		l.boot(&machine{dc: 2, cluster: 2, i: 1, old: true}, ip(1, 1))
-		time.Sleep(5 * time.Second)
-		l.boot(&machine{dc: 2, cluster: 9, i: 1}, ip(1, 1))
-		time.Sleep(5 * time.Second)
-		if got := hub.choices.get("dc2"); got.Cluster != "" || len(hub.RemoteServers()) != 2 {
-			t.Errorf("chose %+v, and uses %+v", got, hub.RemoteServers())
-		}
-	})
 }
 
 func TestDamagedChoicesAndTags(t *testing.T) {

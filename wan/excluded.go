@@ -41,7 +41,7 @@ const (
 type evidence int
 
 const (
-	answering evidence = iota // the server answers probes; also the default for reports from release 0.3.0
+	answering evidence = iota // the server answers probes
 	mentioned                 // a gossip message says that the server is alive
 	silent                    // the server has stopped answering probes
 )

@@ -13,7 +13,6 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
 	"consul.internal/internal/sleep"
-	"consul.internal/internal/version"
 	"consul.internal/model/condition"
 )
 
@@ -121,7 +120,7 @@ func (p *Pool) checkAdmitted(ctx context.Context) error {
 	remote := slices.DeleteFunc(p.AgentPool.Members(), func(m gossip.AgentMember) bool {
 		return m.Server == nil || m.Server.Datacenter == own || m.Status != gossip.StatusAlive
 	})
-	if p.deps.Ledger != nil || slices.ContainsFunc(remote, ignoresStays) {
+	if p.deps.Ledger != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
@@ -146,9 +145,4 @@ func (p *Pool) checkAdmitted(ctx context.Context) error {
 	}
 	return fault.Newf(fault.Conflict, `the other datacenters answer, but do not admit this server: if they have forgotten %s, `+
 		`run "consul join -wan %s" on a server there; otherwise run "consul status" there`, own, shell.Args(p.Advertised().String()))
-}
-
-// ignoresStays reports whether m never replies to gossip.Pool.Stays. It goes with the support for release 0.5.0.
-func ignoresStays(m gossip.AgentMember) bool {
-	return version.IsRelease4(m.Server.Build) || version.IsRelease5(m.Server.Build)
 }

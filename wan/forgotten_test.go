@@ -90,9 +90,5 @@ func TestOrdinaryJoinsSucceed(t *testing.T) {
 		join("a second time", ip(1, 1))
 		harness.Must(t, remote.Close())
 		join("beside a remote server that has just died", ip(2, 2))
-
-		l.build = "1.21.0+0.5.0:a"
-		harness.Must(t, l.open(3, 1).removed.set("dc2", true)) // the removal makes it as silent as that release
-		join("a server of release 0.5.0", ip(3, 1))
 	})
 }

@@ -1,7 +1,6 @@
 package wan
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +30,6 @@ type lab struct {
 	t     *testing.T
 	net   *memnet.Net
 	dir   string
-	build string           // of the servers that are opened next
 	edit  func(*Config)    // changes the configuration of the servers that are opened next; may be nil
 	pools map[string]*Pool // by name, as n1.dc1
 	mu    sync.Mutex
@@ -48,7 +46,7 @@ func ip(dc, i int) string { return fmt.Sprintf("10.%d.0.%d", dc, i) }
 func (l *lab) config(dc, i int, join ...string) Config {
 	c := DefaultConfig()
 	c.Identity = gossip.Identity{
-		Name: fmt.Sprintf("n%d", i), ID: fmt.Sprintf("00000000-1111-2222-%04d-%012d", dc, i), Datacenter: fmt.Sprintf("dc%d", dc), Build: cmp.Or(l.build, "1.21.0"),
+		Name: fmt.Sprintf("n%d", i), ID: fmt.Sprintf("00000000-1111-2222-%04d-%012d", dc, i), Datacenter: fmt.Sprintf("dc%d", dc), Build: "1.21.0",
 		Server: true, ServerPort: 8300, WANPort: 8302,
 	}
 	c.Gossip.Bind = netip.MustParseAddrPort(ip(dc, i) + ":8302")

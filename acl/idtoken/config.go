@@ -35,8 +35,7 @@ type Config struct {
 	ExpirationLeeway, NotBeforeLeeway, ClockSkewLeeway Leeway
 
 	browser
-	oidc  bool // set by ReadOIDCConfig
-	loose bool // a value had a form that only loosen accepts
+	oidc bool // set by ReadOIDCConfig
 }
 
 // browser holds the settings of the type oidc. Clients send them with empty values for the type jwt.
@@ -100,7 +99,7 @@ func ReadConfig(in map[string]any) (*Config, error) { return read(in, new(Config
 func ReadOIDCConfig(in map[string]any) (*Config, error) { return read(in, &Config{oidc: true}) }
 
 func read(in map[string]any, c *Config) (*Config, error) {
-	in, c.loose = loosen(in)
+	in = loosen(in)
 	text, err := json.Marshal(in)
 	if err != nil {
 		return nil, err

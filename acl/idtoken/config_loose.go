@@ -9,18 +9,18 @@ import (
 
 // loosen returns a copy of a configuration in which each value has the form of its field. Consul accepts a string for a list, a list
 // of objects for an object, and a string for a boolean, and files that come from HCL or Terraform have those.
-func loosen(in map[string]any) (out map[string]any, changed bool) {
-	out = maps.Clone(in)
+func loosen(in map[string]any) map[string]any {
+	out := maps.Clone(in)
 	for key, value := range in {
 		field, known := reflect.TypeFor[Config]().FieldByNameFunc(func(name string) bool { return strings.EqualFold(name, key) })
 		if !known {
 			continue
 		}
 		if fitting, ok := fit(value, field.Type); ok {
-			out[key], changed = fitting, true
+			out[key] = fitting
 		}
 	}
-	return out, changed
+	return out
 }
 
 // fit converts a value that is in a loose form for the type t.
@@ -44,15 +44,4 @@ func fit(value any, t reflect.Type) (_ any, ok bool) {
 		return joined, t.Kind() == reflect.Map
 	}
 	return nil, false
-}
-
-// Novelty returns what release 0.7.0 refuses in the configuration, or "". It goes with the support for that release.
-func (v *Validator) Novelty() string {
-	switch {
-	case v.cfg.VerboseOIDCLogging:
-		return "VerboseOIDCLogging"
-	case v.cfg.loose:
-		return "a string in place of a list or a boolean, or a list in place of an object,"
-	}
-	return ""
 }

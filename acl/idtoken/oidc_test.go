@@ -54,13 +54,10 @@ func TestLooseForms(t *testing.T) {
 		"ClaimMappings":{"x":"y"},"ListClaimMappings":{"g":"g","r":"r"},"OIDCClientUsePKCE":true`))(t)
 	got := harness.Good(read(`"AllowedRedirectURIs":"https://b","boundaudiences":"a,b","JWTSupportedAlgs":"ES256","OIDCScopes":"email",
 		"ClaimMappings":[{"x":"y"}],"ListClaimMappings":[{"g":"g"},{"r":"r"}],"OIDCClientUsePKCE":"true"`))(t)
-	if want.loose || !got.loose {
-		t.Errorf("loose is %t for the strict forms and %t for the loose ones", want.loose, got.loose)
-	}
-	if got.loose = false; !reflect.DeepEqual(got, want) {
+	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the loose forms give %+v, want %+v", got, want)
 	}
-	for _, wrong := range []string{`"ClaimMappings":["x"]`, `"BoundAudiences":[{}]`, `"VerboseOIDCLogging":"loud"`, `"loose":"true"`, `"oidc":"false"`} {
+	for _, wrong := range []string{`"ClaimMappings":["x"]`, `"BoundAudiences":[{}]`, `"VerboseOIDCLogging":"loud"`, `"oidc":"false"`} {
 		if _, err := read(`"AllowedRedirectURIs":"https://b",` + wrong); err == nil {
 			t.Errorf("%s is accepted", wrong)
 		}

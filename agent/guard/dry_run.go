@@ -42,7 +42,7 @@ func (r *DryRun) Report(ctx context.Context, accessor string, p acl.Permission) 
 	r.metrics.Counter(metrics.ACLWouldDeny, metrics.Label{Name: "permission", Value: kind}).Add(1)
 	from := rpc.OriginFrom(ctx)
 	if source := rpc.SourceFrom(ctx); from.Node == "" && source.IsValid() {
-		from.Address = source.String() // the caller is an older agent, or has ACLs disabled
+		from.Address = source.String() // the caller has ACLs disabled
 	}
 	line := r.admit(dryRunKey{accessor, kind, from.Node, from.Address})
 	if line == 0 {

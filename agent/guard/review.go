@@ -106,7 +106,7 @@ func (g *Guard) lackedZones(ctx context.Context, secret string, rights *acl.Auth
 	if errors.Is(err, fault.Denied) || (err == nil && slices.ContainsFunc(out.Zones, hidden)) {
 		return lacks
 	}
-	return nil // ignore other errors: release 0.2.0 supports neither ZoneList nor zones
+	return nil // other errors say nothing about the token
 }
 
 // ReportTokenUses periodically reports the permissions that the agent's own tokens lack, until ctx is

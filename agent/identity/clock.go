@@ -18,7 +18,7 @@ type skew struct {
 	at     time.Time // without a monotonic reading, so that a step of the clock outdates the result
 }
 
-// noteClock compares the clocks after an exchange. A server of release 0.4.0 sends no time.
+// noteClock compares the clocks after an exchange. unix is 0 if the answer has no time.
 func (k *Keeper) noteClock(server string, unix int64) {
 	now, old := time.Now().Round(0), k.currentSkew()
 	switch ahead := now.Sub(time.Unix(unix, 0)); {

@@ -138,7 +138,7 @@ func (p *rebuildPoll) add(l *trust.Ledger, own trust.Site, peer *trust.Machine) 
 }
 
 // decideRebuild returns nil if peer may receive the ledger of this server's site. A pending rebuild is decided by the machines that have
-// not accepted it yet, together with this server's own search. If those machines run release 0.4.0, only this server searches.
+// not accepted it yet, together with this server's own search.
 func (k *Keeper) decideRebuild(ctx context.Context, peer *trust.Machine, w enroll.Witness) error {
 	s := k.State()
 	switch r := s.Ledger.Rebuild; {

@@ -330,7 +330,7 @@ func (k *Keeper) accept(ctx context.Context, datacenter string, peer *source, ou
 		case id.Self.Server:
 		case out.Unconfirmed || behind:
 			id.TakeNewerSecrets(out.Secrets)
-		default: // the leader may also go back to derived secrets, for a server of release 0.4.0
+		default: // the leader decides, also for older secrets
 			id.TakeSecrets(out.Secrets)
 		}
 	})

@@ -75,7 +75,7 @@ func (k *Keeper) renewClient(ctx context.Context, peer *trust.Machine, chain []*
 	if !recorded || secrets.Digests() != in.Digests.Or(peer.Accessors) || keys != (trust.KeyReport{}) {
 		ctx, cancel := context.WithTimeout(ctx, tokenWait)
 		defer cancel()
-		admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: *peer, Seed: in.Seed, Fetches: in.Fetches, Keys: keys})
+		admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: *peer, Seed: in.Seed, Fetches: true, Keys: keys})
 		if err == nil {
 			secrets = admitted.Secrets
 		} else if !recorded { // only the leader knows whether the machine is revoked
@@ -111,7 +111,7 @@ func (k *Keeper) admitNew(ctx context.Context, leaf *x509.Certificate, in *enrol
 			clock.UTC().Format(time.RFC3339), time.Now().UTC().Format(time.RFC3339))
 	}
 	applicant := trust.Machine{Name: in.Name, Key: trust.KeyID(leaf.RawSubjectPublicKeyInfo)}
-	admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: applicant, Seed: in.Seed, Hash: trust.HashOf(in.Secret), Fetches: in.Fetches})
+	admitted, err := k.admit(ctx, "", rpc.AdmitRequest{Machine: applicant, Seed: in.Seed, Hash: trust.HashOf(in.Secret), Fetches: true})
 	if IsRefusal(err) {
 		return nil, err
 	} else if err != nil {

@@ -10,7 +10,7 @@ import (
 
 // Resolve asks the servers for the rights of a token.
 func Resolve(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolution, error) {
-	out, err := rpc.Call(ctx, c, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}, Verbatim: true})
+	out, err := rpc.Call(ctx, c, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}})
 	if err != nil {
 		return nil, err
 	}

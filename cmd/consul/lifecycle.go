@@ -28,7 +28,7 @@ func reloadCommand(a *command.App) *command.Command {
 	c.DoWithClient(func(client *api.Client) error {
 		var result struct{ Changed, NeedRestart []string }
 		client.AddHeader("Accept", "application/json")
-		// An unwrapped io.EOF is an empty response from an older agent. A wrapped io.EOF is a lost connection.
+		// An unwrapped io.EOF is an empty response from an agent of Consul. A wrapped io.EOF is a lost connection.
 		if _, err := client.Raw().Write("/v1/agent/reload", nil, &result, nil); err != nil && err != io.EOF {
 			return command.Failure("Error reloading the agent's configuration: %s", err)
 		}

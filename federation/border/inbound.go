@@ -77,7 +77,7 @@ func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *
 		here.Token = secret
 	}
 	// Setting FromRemote would skip the check for blocked tokens, so check Global instead.
-	said, err := rpc.Call(ctx, next, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: here, Verbatim: true})
+	said, err := rpc.Call(ctx, next, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: here})
 	switch {
 	case err != nil && g.Tokens.MayHaveMissed(here.Token):
 		return fault.Newf(fault.NoLeader, "No cluster leader")

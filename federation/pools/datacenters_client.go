@@ -89,9 +89,7 @@ func (a *knownDatacenters) ask(ctx context.Context, p *Pools) error {
 	a.asked, a.primary = now, out.Primary
 	for _, dc := range out.Datacenters {
 		a.seen[dc] = now
-		if len(out.Trusted) > 0 { // during an upgrade, an old server does not undo what a new one has said
-			a.trusted[dc] = slices.Contains(out.Trusted, dc)
-		}
+		a.trusted[dc] = slices.Contains(out.Trusted, dc)
 	}
 	for dc, at := range a.seen {
 		if now.Sub(at) > datacentersExpiry {

@@ -50,14 +50,14 @@ func TestEnrolledSiteIsMissing(t *testing.T) {
 		wantVerdicts(t, p, map[string]roster.Verdict{"dc2": roster.Exists, "shop": roster.Missing, "shpo": roster.Absent})
 	}
 	if !reply.Joining {
-		t.Error("the reply lets a client agent of release 0.5.0 deny the missing site")
+		t.Error("the reply does not say that its list is incomplete")
 	}
 	if got := server.Problems(); len(got) != 1 || got[0].Datacenter != "shop" {
 		t.Errorf("Problems() = %v, want one for shop", got)
 	}
 }
 
-func TestOlderServerIsJoining(t *testing.T) {
+func TestServerIsJoining(t *testing.T) {
 	p := clientOf(t, &listRouter{reply: &rpc.DatacentersReply{Datacenters: []string{"dc1"}, Joining: true}})
 	wantVerdicts(t, p, map[string]roster.Verdict{"shop": roster.Unknown})
 }

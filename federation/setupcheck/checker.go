@@ -2,12 +2,10 @@ package setupcheck
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
-	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
 	"consul.internal/internal/notify"
 	"consul.internal/internal/sleep"
@@ -163,13 +161,11 @@ func (c *Checker) ask(ctx context.Context) round {
 
 func (c *Checker) askOne(ctx context.Context, sv Server) *Answer {
 	in := &rpc.ContactRequest{Target: rpc.Target{Datacenter: sv.Datacenter}, From: c.cfg.Datacenter, Node: c.cfg.Node, ID: c.cfg.ID}
-	switch out, err := rpc.Call(ctx, c.deps.Caller(sv.ID), rpc.StatusContact, in); {
-	case err == nil:
-		return &Answer{Datacenter: sv.Datacenter, Server: sv.Name, ContactReply: *out}
-	case errors.Is(err, fault.NotFound), errors.Is(err, fault.Denied): // the border of release 0.7.0 denies what it does not know
-		return &Answer{Datacenter: sv.Datacenter, Server: sv.Name, Outdated: true}
+	out, err := rpc.Call(ctx, c.deps.Caller(sv.ID), rpc.StatusContact, in)
+	if err != nil {
+		return nil
 	}
-	return nil
+	return &Answer{Datacenter: sv.Datacenter, Server: sv.Name, ContactReply: *out}
 }
 
 // Answer serves rpc.StatusContact.

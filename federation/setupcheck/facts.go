@@ -85,7 +85,6 @@ type Answer struct {
 	Datacenter string
 	Server     string // "" for a remote datacenter, in which the router chooses the server
 	rpc.ContactReply
-	Outdated bool // the server or a relay runs an earlier release, so the reply is empty
 }
 
 // WithoutLearned returns f without the names and addresses that the agent has learned from the cluster. An address stays if its host

@@ -98,10 +98,10 @@ func (f *Facts) inbound() (l condition.List) {
 		// Failures from before this agent's start prove nothing.
 		lasting := f.missesUs(a) && c.Lasts() && f.Uptime-c.Age >= reach.Patience
 		switch {
-		case !a.Listed && !a.Outdated && f.Quiet >= spreads && remote:
+		case !a.Listed && f.Quiet >= spreads && remote:
 			l.Add(condition.NotAMember.Under("wan").With(f.WAN.Addr().String(), "serf_wan_allowed_cidrs"),
 				"%s has joined the WAN pool, but %s does not list it", f.Node, a.Datacenter)
-		case !a.Listed && !a.Outdated && f.Quiet >= spreads:
+		case !a.Listed && f.Quiet >= spreads:
 			l.Add(condition.NotAMember.With(f.LAN.Addr().String(), "serf_lan_allowed_cidrs"),
 				"%s has joined the LAN pool, but a server does not list it", f.Node)
 		case lasting && remote:
@@ -140,7 +140,7 @@ func (f *Facts) confirmed() bool {
 	joining := func(j Join) bool {
 		return j.Alone && slices.ContainsFunc(j.Contacts, func(c reach.Contact) bool { return c.Outcome != reach.OK })
 	}
-	doubtful := func(a Answer) bool { return !a.Outdated && (!a.Listed || a.Stale || f.missesUs(a)) }
+	doubtful := func(a Answer) bool { return !a.Listed || a.Stale || f.missesUs(a) }
 	return (f.Leader || !joining(f.LANJoin)) && !joining(f.WANJoin) && len(f.Answers) == len(f.toAsk()) &&
 		!slices.ContainsFunc(f.Answers, doubtful)
 }

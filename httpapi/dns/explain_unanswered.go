@@ -2,7 +2,6 @@ package dns
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"consul.internal/dnsserver"
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
@@ -33,9 +31,6 @@ func addUnanswered(r *http.Request, b *edge.Base, e *dnsserver.Explanation) {
 	name := catalog.Fold(e.Name)
 	in := &rpc.UnansweredRequest{Target: rpc.Target{Token: edge.Token(r)}, Names: slices.Concat([]string{name}, e.Targeted)}
 	out, err := rpc.Call(ctx, b.Caller, rpc.ZoneUnanswered, in)
-	if errors.Is(err, fault.NotFound) {
-		return // the servers run an earlier release
-	}
 	if err != nil {
 		out = &rpc.UnansweredReply{NotAsked: []string{edge.TextOf(r, err)}}
 	}

@@ -29,10 +29,7 @@ func AskLookups(r *http.Request, c rpc.Caller) (*lookups.Report, error) {
 		}
 	}
 	report, err := rpc.Call(r.Context(), c, rpc.LookupsReport, &rpc.LookupsRequest{Target: rpc.Target{Token: Token(r)}, Request: in})
-	switch {
-	case errors.Is(err, fault.NotFound):
-		return nil, fault.Newf(fault.Conflict, "a server runs a release before 0.7.0, which cannot ask the agents: upgrade it first")
-	case errors.Is(err, fault.Invalid):
+	if errors.Is(err, fault.Invalid) {
 		return nil, BadRequest(err.Error())
 	}
 	return report, err

@@ -56,11 +56,6 @@ func (h handlers) key(w http.ResponseWriter, r *http.Request) (any, error) {
 	if out.Key == nil {
 		return nil, fault.Newf(fault.NotFound, `TSIG key %.100q does not exist: "consul dns key list" shows those that do`, name)
 	}
-	if r.Method == http.MethodPut {
-		if err := h.undoOutdated(r, in, out.Key); err != nil {
-			return nil, err
-		}
-	}
 	out.Warnings.AddTo(w.Header())
 	return out.Key.Displayed(), nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,32 +64,5 @@ func TestWriteWaitsForOwnDNS(t *testing.T) {
 				t.Errorf("%s: waited %s for index %d: %q, %v", c.name, time.Since(began), index, warnings, err)
 			}
 		})
-	}
-}
-
-func TestServersWithoutZones(t *testing.T) {
-	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {
-		_, err := serve(t, func(any) error { return fault.Newf(fault.NotFound, "unknown operation") }, Own{}, method)
-		if edge.StatusOf(err) != http.StatusConflict || !strings.Contains(err.Error(), "upgrade the servers") {
-			t.Errorf("%s = %v, want 409 with advice to upgrade the servers", method, err)
-		}
-	}
-}
-
-// oldLeader is an upgraded follower, which answers only stale reads by itself.
-type oldLeader struct{}
-
-func (oldLeader) Call(_ context.Context, _ string, in, _ any) error {
-	if read := rpc.ReadOf(in); read != nil && read.Consistency == rpc.Stale {
-		return nil
-	}
-	return fault.Newf(fault.NotFound, "unknown operation")
-}
-
-func TestLeaderWithoutZones(t *testing.T) {
-	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {
-		if _, err := serveBy(t, oldLeader{}, Own{}, method); edge.StatusOf(err) != http.StatusConflict {
-			t.Errorf("%s with an old leader = %v, want 409", method, err)
-		}
 	}
 }

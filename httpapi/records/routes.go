@@ -2,12 +2,10 @@ package records
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"strings"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/internal/fields"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
@@ -34,12 +32,12 @@ func Routes(b *edge.Base, own Own) []edge.Route {
 	closest := func(w http.ResponseWriter, r *http.Request) (any, error) { return h.records(w, r, "") }
 	batch := edge.Own[dnszone.Batch](fields.RefuseAll, "cas", "create", "upload", "part", "more", "dry-run", "restore", "serial")
 	return []edge.Route{
-		edge.Get("/v1/dns/keys", h.explained(h.keys)),
-		edge.On("/v1/dns/keys/", h.explained(h.key), http.MethodPut, http.MethodDelete).
+		edge.Get("/v1/dns/keys", h.keys),
+		edge.On("/v1/dns/keys/", h.key, http.MethodPut, http.MethodDelete).
 			Takes(edge.OwnBare().For(http.MethodDelete), edge.Own[dnszone.TSIGKey](fields.RefuseAll)),
-		edge.GetPut("/v1/dns/records", h.explained(closest)).Takes(batch),
-		edge.Get("/v1/dns/zones", h.explained(h.list)),
-		edge.On("/v1/dns/zones/", h.explained(h.zone), http.MethodGet, http.MethodPut, http.MethodDelete).Takes(
+		edge.GetPut("/v1/dns/records", closest).Takes(batch),
+		edge.Get("/v1/dns/zones", h.list),
+		edge.On("/v1/dns/zones/", h.zone, http.MethodGet, http.MethodPut, http.MethodDelete).Takes(
 			edge.OwnBare("cas").For(http.MethodDelete), batch.Below("/records"), edge.OwnBare("id", "force").Below("/accept"),
 			edge.OwnBare("force").Below("/detach"), edge.Own[dnszone.Configuration](fields.RefuseAll, "cas"),
 		),
@@ -83,23 +81,4 @@ func (h handlers) records(w http.ResponseWriter, r *http.Request, zone string) (
 	}
 	w.Header().Set("Allow", "OPTIONS,GET,PUT")
 	return nil, edge.Failed(http.StatusMethodNotAllowed, `method DELETE not allowed: PUT a change with the verb "delete"`)
-}
-
-// explained wraps handle to return a clear error if a server is too old to support DNS zones. Such a server returns fault.NotFound,
-// just as for a missing zone, so the wrapper calls ZoneList to tell the two cases apart.
-func (h handlers) explained(handle edge.Handler) edge.Handler {
-	return func(w http.ResponseWriter, r *http.Request) (any, error) {
-		v, err := handle(w, r)
-		if !errors.Is(err, fault.NotFound) {
-			return v, err
-		}
-		in := &rpc.ZoneListRequest{ReadOptions: rpc.ReadOptions{Target: edge.Target(r)}} // by default ask the leader, as a write does
-		if read, invalid := h.ReadOptions(r); invalid == nil && r.Method == http.MethodGet {
-			in.Consistency = read.Consistency
-		}
-		if _, again := rpc.Call(r.Context(), h.Caller, rpc.ZoneList, in); errors.Is(again, fault.NotFound) {
-			err = fault.Newf(fault.Conflict, "a server runs a release without DNS zones: upgrade the servers of all datacenters first")
-		}
-		return nil, err
-	}
 }

@@ -117,7 +117,7 @@ func writeOptions(r *http.Request, in *rpc.ZoneApplyRequest) error {
 		in.Serial = uint32(*serial)
 	}
 	if in.DryRun, errs[5] = edge.Bool(r, "dry-run"); in.DryRun && !in.More {
-		return edge.BadRequest("?dry-run needs ?upload and ?more, because release 0.3.0 would otherwise make the write")
+		return edge.BadRequest("?dry-run needs ?upload and ?more")
 	}
 	in.Upload = edge.Parameter(r, "upload")
 	if len(in.Upload) > maxUploadID || (in.Upload == "" && (in.More || part != nil)) {
@@ -128,9 +128,6 @@ func writeOptions(r *http.Request, in *rpc.ZoneApplyRequest) error {
 
 func (h handlers) apply(w http.ResponseWriter, r *http.Request, in *rpc.ZoneApplyRequest, warnings warning.List) (any, error) {
 	out, err := rpc.Call(r.Context(), h.Caller, rpc.ZoneApply, in)
-	if err == nil {
-		err = h.undoOutdatedZone(r, in, out)
-	}
 	if err != nil {
 		return nil, err
 	}

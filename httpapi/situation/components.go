@@ -13,7 +13,6 @@ import (
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/httpapi/dns"
 	"consul.internal/httpapi/steered"
-	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/condition"
@@ -153,11 +152,7 @@ func (r *reportBuilder) drains(ctx context.Context) (condition.Reporter, error) 
 }
 
 func (r *reportBuilder) forks(ctx context.Context) (condition.Reporter, error) {
-	out, err := rpc.Call(ctx, r.Caller, rpc.RaftForks, &rpc.RaftConfigurationRequest{ReadOptions: r.stale()})
-	if errors.Is(err, fault.NotFound) { // an earlier release, which has nothing to report
-		return condition.List{}, nil
-	}
-	return out, err
+	return rpc.Call(ctx, r.Caller, rpc.RaftForks, &rpc.RaftConfigurationRequest{ReadOptions: r.stale()})
 }
 
 func (r *reportBuilder) configuration(context.Context) (condition.Reporter, error) {
@@ -216,7 +211,7 @@ func (r *reportBuilder) agents(ctx context.Context) (condition.Reporter, error) 
 		return r.Name != "" || (r.mayAsk(Agent) && node == r.Settings().NodeName) // steeredPort reports this agent's own
 	})
 	if out.Incomplete {
-		r.unchecked("agents", "all agents", errors.New("a server does not answer, or runs an earlier release"))
+		r.unchecked("agents", "all agents", errors.New("a server does not answer"))
 	}
 	return out, nil
 }
@@ -279,10 +274,6 @@ func (r *reportBuilder) outlook(ctx context.Context) (condition.Reporter, error)
 		return condition.List{}, nil
 	}
 	out, err := rpc.Call(ctx, r.Caller, rpc.EnrolOutlook, &rpc.EnrolOutlookRequest{Target: r.target})
-	// Release 0.7.0 has nothing to report, and as a hub it refuses to pass the call on to a branch.
-	if errors.Is(err, fault.NotFound) || (!r.local && errors.Is(err, fault.Denied)) {
-		return condition.List{}, nil
-	}
 	if err != nil {
 		return nil, err
 	}

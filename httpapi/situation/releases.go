@@ -22,6 +22,6 @@ func (r *reportBuilder) noteUnsupported(context.Context) {
 	}
 	if slices.Sort(old); len(old) > 0 {
 		r.add(Finding{problem: condition.AgentUnsupported,
-			Text: "these agents run release 0.7.0 or older, which " + version.Release + " does not support: " + phrase(old)})
+			Text: "these agents run a release before " + version.Oldest + ", which " + version.Release + " does not support: " + phrase(old)})
 	}
 }

@@ -2,13 +2,11 @@ package situation
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"consul.internal/httpapi/edge"
-	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/condition"
@@ -34,9 +32,6 @@ func (r *reportBuilder) readRemovals(ctx context.Context) {
 		out, err = rpc.Call(ctx, r.Caller, rpc.RemovalMass, &rpc.RemovalMassRequest{ReadOptions: r.stale()})
 	}
 	switch {
-	case errors.Is(err, fault.NotFound):
-		r.add(Finding{problem: condition.ServersOutdated.As(condition.Advice).Under(TopicRemovals),
-			Text: "mass removals are not reported, because a server runs an earlier release"})
 	case err != nil:
 		r.unchecked(TopicRemovals, "the removed names", err)
 	default:

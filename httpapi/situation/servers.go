@@ -359,16 +359,14 @@ func (r *reportBuilder) noteAbsent(clients []string) {
 // VotersOf returns the number of raft voters and the names of the dead voters. A voter is dead if gossip does not report it as
 // alive, or if it is listed in unhealthy.
 func VotersOf(raft *rpc.RaftConfigurationReply, unhealthy []string) (voters int, dead []string) {
-	// If no server has a gossip status, the reply came from an earlier release that does not report it.
-	told := slices.ContainsFunc(raft.Servers, func(s *rpc.RaftServer) bool { return s.Status != "" || s.CatalogName != "" })
 	for _, s := range raft.Servers {
 		if !s.Voter {
 			continue
 		}
 		voters++
-		if told && s.Status == "" { // gossip does not know the server, so show its address
+		if s.Status == "" { // gossip does not know the server, so show its address
 			dead = append(dead, s.Address)
-		} else if (told && s.Status != "alive") || slices.Contains(unhealthy, s.Node) {
+		} else if s.Status != "alive" || slices.Contains(unhealthy, s.Node) {
 			dead = append(dead, s.Node)
 		}
 	}

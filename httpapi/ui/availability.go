@@ -21,7 +21,7 @@ const availabilityTimeout = time.Second
 type availability struct {
 	answered   bool
 	leaderless bool
-	remote     []rpc.RemoteState // empty if the server runs an earlier release
+	remote     []rpc.RemoteState
 }
 
 func (a *app) readAvailability(ctx context.Context) *availability {

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -135,9 +134,7 @@ func changes(c *call, pg *page) error {
 		Last: last, Kind: history.Kind(kind),
 		Search: d.Search, Service: c.q.Get("service"), Node: c.q.Get("node"),
 	})
-	if errors.Is(err, fault.NotFound) {
-		return fault.Newf(fault.Invalid, "The server that answered runs an earlier release, which records no changes. Upgrade all servers.")
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	if out.Now.Sub(out.Since) < last {

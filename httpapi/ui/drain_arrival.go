@@ -2,10 +2,8 @@ package ui
 
 import (
 	"cmp"
-	"errors"
 	"time"
 
-	"consul.internal/internal/fault"
 	"consul.internal/model/arrival"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -29,9 +27,6 @@ func drainArrival(c *call, pg *page) error {
 		return err
 	}
 	r, err := rpc.Call(c.r.Context(), c.Caller, rpc.DrainArrival, &rpc.DrainArrivalRequest{Target: c.current().Target, ID: active[at].ID})
-	if errors.Is(err, fault.NotFound) {
-		return fault.Newf(fault.Invalid, "A server in %s, or on the way there, runs a release before 0.7.0: upgrade it first.", c.dc)
-	}
 	if err != nil {
 		return err
 	}

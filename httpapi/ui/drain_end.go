@@ -65,7 +65,7 @@ func summarizeInventory(c *call, q summary.Query, active []*catalog.Drain) (drai
 func findDrain(c *call, id string) (active []*catalog.Drain, at int, err error) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.DrainList, &rpc.DrainListRequest{ReadOptions: c.current()})
 	if err != nil {
-		return nil, 0, c.drainError(err)
+		return nil, 0, err
 	}
 	if at = slices.IndexFunc(out.Drains, func(d *catalog.Drain) bool { return d.ID == id }); at < 0 {
 		return nil, 0, missing("This drain has already ended.")

@@ -97,8 +97,6 @@ func selectDrains(c *call, pg *page, service string, applies func(*catalog.Drain
 			s.Note = "Your token needs operator:read to list drains."
 		case p.Outage:
 			s.Note = "The drains are not known, because " + c.dc + " does not answer."
-		case errors.Is(err, fault.NotFound):
-			s.Note = "Drains need release 0.3.0 on all servers of " + c.dc + "."
 		default:
 			s.Note = "The drains could not be read: " + shorten(p.Text, outputShort)
 		}
@@ -227,7 +225,7 @@ func (d *drainsData) preview(c *call, pg *page) error {
 	defer cancel()
 	out, err := rpc.Call(ctx, c.Caller, rpc.DrainPreview, &rpc.DrainRequest{Target: c.target(), Order: order})
 	if err != nil {
-		return c.drainError(err)
+		return err
 	}
 	p := &out.Preview
 	p.Services = p.Services[:min(len(p.Services), c.limit(servicesPerPage))]
@@ -262,14 +260,6 @@ func drainOrder(f url.Values) (o catalog.DrainOrder, err error) {
 	return o, o.Validate()
 }
 
-// drainError returns a clear error if err came from a server that is too old to support drains.
-func (c *call) drainError(err error) error {
-	if errors.Is(err, fault.NotFound) {
-		return fault.Newf(fault.Invalid, "A server in %s, or on the way there, runs a release without drains: upgrade it first.", c.dc)
-	}
-	return err
-}
-
 // afterDrain returns the URL to go to after a drain form: the page that the user came from, or else the list of drains.
 func (c *call) afterDrain(f url.Values) string {
 	if back := f.Get("back"); c.next(back) == back {
@@ -302,7 +292,7 @@ func changeDrain(c *call) (any, error) {
 		return nil, missing("Unknown action.")
 	}
 	if err != nil {
-		return c.failed(c.drainError(err))
+		return c.failed(err)
 	}
 	out.Warnings.AddTo(c.w.Header()) // the user has already seen the warnings in the preview
 	return c.redirect(withNotice(c.afterDrain(f), said))

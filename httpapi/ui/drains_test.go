@@ -97,8 +97,6 @@ func TestDrainsPage(t *testing.T) {
 		{"", nil, []string{"End drain", "Drain zone a<", "Drain zone b<", "Drain all of dc1<"}},
 		{"?zone=b", nil, []string{"Drain zone b?", "moves to web in dc2", "check the spelling", "2 services not shown", "Start drain"}},
 		{"?meta=rack", nil, []string{"write each key once", `value="rack"`}},
-		{"", fault.NotFound, []string{"need release 0.3.0"}},
-		{"?zone=b", fault.NotFound, []string{"need release 0.3.0"}},
 		{"", fault.Denied, []string{"operator:read"}},
 		{"", fault.NoRoute, []string{"does not answer"}},
 	} {

@@ -69,14 +69,14 @@ func entryDraft(c *call) (*draft, error) {
 	}
 	apply := func(put *configentry.Entry) error {
 		in := &rpc.ConfigApplyRequest{Target: c.target(), Put: put, Kind: kind, Name: name, CAS: new(d.Index), CheckFilters: true}
-		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ConfigApply, in.Guarded())
+		out, err := rpc.Call(c.r.Context(), c.Caller, rpc.ConfigApply, in)
 		if err == nil && !out.Done {
 			return errConflict
 		}
 		if err == nil {
 			out.Warnings.AddTo(c.w.Header())
 		}
-		return configentry.ExplainOldServer(err)
+		return err
 	}
 	d.remove = func() error { return apply(nil) }
 	d.save = func(f url.Values) (string, error) {

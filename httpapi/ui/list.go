@@ -2,14 +2,12 @@ package ui
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"net/url"
 	"slices"
 	"strings"
 
 	"consul.internal/httpapi/situation"
-	"consul.internal/internal/fault"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/rpc"
 )
@@ -109,10 +107,8 @@ func (l *layoutData) Chips(h health) []chip {
 // ServiceChips is like Chips, for whole services.
 func (l *layoutData) ServiceChips(r summary.Result) []chip {
 	all := l.Chips(r.States)
-	if r.Verdicts {
-		for i, c := range all {
-			all[i].Verdict = summary.VerdictOf(c.State)
-		}
+	for i, c := range all {
+		all[i].Verdict = summary.VerdictOf(c.State)
 	}
 	return all
 }
@@ -180,20 +176,12 @@ func summaryPage(c *call, pg *page, list string, size int) (d *summaryData, err 
 	return d, err
 }
 
-// summarize asks a server for a catalog summary. If the server is too old to provide one, it
-// fetches the whole catalog and computes the summary locally.
+// summarize asks a server for a catalog summary.
 func summarize(c *call, pg *page, q summary.Query) (summary.Result, error) {
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogSummary, &rpc.SummaryRequest{ReadOptions: c.options(), Query: q})
-	if err == nil {
-		addWatch(c, pg, rpc.CatalogSummary, rpc.SummaryRequest{ReadOptions: c.options()}, &out.ReadMeta)
-		return out.Result, nil
-	}
-	if !errors.Is(err, fault.NotFound) {
-		return summary.Result{}, err
-	}
-	all, err := readLive(c, pg, rpc.CatalogInventory, &rpc.NodeRequest{ReadOptions: c.options()})
 	if err != nil {
 		return summary.Result{}, err
 	}
-	return summary.Of(all.Nodes).Select(q, nil), nil
+	addWatch(c, pg, rpc.CatalogSummary, rpc.SummaryRequest{ReadOptions: c.options()}, &out.ReadMeta)
+	return out.Result, nil
 }

@@ -3,14 +3,12 @@ package ui
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
 	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
@@ -182,12 +180,9 @@ func (d *machinesData) listInvitations(c *call, all []*trust.Invitation, usages 
 	d.Invitations, d.pager = paginate(c, d.Invitations, nodesPerPage)
 }
 
-// readObjects returns the values of a generic kind. It returns no values if the server is too old to support the kind.
+// readObjects returns the values of a generic kind.
 func readObjects[V any](c *call, pg *page, kind string) ([]*V, error) {
 	out, err := readLive(c, pg, rpc.ObjectList, &rpc.ObjectListRequest{ReadOptions: c.options(), Kind: kind})
-	if errors.Is(err, fault.NotFound) {
-		return nil, nil
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,6 @@ func TestMachinesPage(t *testing.T) {
 		name, path   string
 		many         int
 		more         []*generic.Object // are added to both lists
-		failure      error
 		want, absent string
 	}{
 		{name: "first page", many: 70, want: ">m-59</a>", absent: ">m-60</a>"},
@@ -58,7 +57,6 @@ func TestMachinesPage(t *testing.T) {
 		{name: "remote services", want: `/ui/ams/machines">listed in ams`, absent: ">cache<",
 			more: []*generic.Object{objectOf(&trust.Machine{Site: trust.Site{Datacenter: "ams"}, Services: []string{"cache"}})}},
 		{name: "not enrolled", want: "consul init", absent: "Add a machine"},
-		{name: "earlier release", failure: fault.NotFound, want: "consul init", absent: "Add a machine"},
 		{name: "malformed", more: []*generic.Object{nil}, want: "malformed machines", absent: "consul init"},
 		{name: "unknown tab", path: "/other", many: 1, want: "does not exist", absent: "m-0"},
 	} {
@@ -68,7 +66,7 @@ func TestMachinesPage(t *testing.T) {
 				return nil
 			}
 			out.Objects = append(out.Objects, tt.more...)
-			return tt.failure
+			return nil
 		}}
 		page := get(serve(t, w, false, Config{}), "/ui/dc1/machines"+tt.path).Body.String()
 		if !strings.Contains(page, tt.want) || strings.Contains(page, tt.absent) {
@@ -143,7 +141,7 @@ func TestInvitationForms(t *testing.T) {
 				return nil
 			}
 			calls++
-			return tt.failure
+			return nil
 		}}, false, Config{})
 		f, _ := url.ParseQuery(tt.form)
 		r := post(h, "/ui/dc1/machines", f)

@@ -210,7 +210,7 @@ func policyFormOf(c *call, service string) (form *policyForm, draft policyFunc) 
 		defaults, err = readEntry(primary, primary.options(), kind, catalog.AllServices)
 	}
 	if err != nil {
-		p, _ := problemOf(configentry.ExplainOldServer(err))
+		p, _ := problemOf(err)
 		if p.Outage {
 			return &policyForm{Note: "The policy cannot be edited now: " + primary.dc + " stores it, and does not answer."}, nil
 		}
@@ -319,7 +319,7 @@ func savePolicy(c *call) (any, error) {
 	primary := c.with(ctx).inPrimary()
 	stored, err := readEntry(primary, primary.current(), kind, service)
 	if err != nil {
-		return c.failed(configentry.ExplainOldServer(err))
+		return c.failed(err)
 	}
 	index := parse(cmp.Or(f.Get("over"), f.Get("index")))
 	f.Del("over")
@@ -346,7 +346,7 @@ func savePolicy(c *call) (any, error) {
 	switch {
 	case err != nil:
 		f.Set("value", documentOf(e)) // the error page shows "value" as the unsaved input
-		return c.failed(configentry.ExplainOldServer(err))
+		return c.failed(err)
 	case !out.Done:
 		return c.redirect(unsaved)
 	case len(out.Warnings) == 0:

@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/internal/fault"
-	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
@@ -153,28 +152,13 @@ func (c *call) findElsewhere(q, preferred string) (hitGroup, error) {
 	return g, nil
 }
 
-// findRemoteServices is like findServices, but transfers less data. If the server is too old for catalog summaries, it fetches only
-// the service names instead of the whole catalog.
+// findRemoteServices is like findServices, but transfers less data.
 func (c *call) findRemoteServices(q string) (hitGroup, error) {
 	const rows = 50 // more than are shown, because the server does not put exact matches first
 	in := &rpc.SummaryRequest{ReadOptions: c.options(), Query: summary.Query{List: summary.Services, Search: q, Sort: "name", Size: rows}}
 	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogSummary, in)
-	if err == nil {
-		return c.rowHits("", summary.Services, q, out.Result), nil
-	}
-	if !errors.Is(err, fault.NotFound) {
-		return hitGroup{}, err
-	}
-	all, err := rpc.Call(c.r.Context(), c.Caller, rpc.CatalogServices, &rpc.ServicesRequest{ReadOptions: c.options(), Brief: true})
 	if err != nil {
 		return hitGroup{}, err
 	}
-	var r summary.Result
-	for name := range all.Services {
-		if matches(q, name) {
-			r.Matches, r.Rows = r.Matches+1, append(r.Rows, summary.Row{Name: name})
-		}
-	}
-	slices.SortFunc(r.Rows, func(a, b summary.Row) int { return catalog.CompareFold(a.Name, b.Name) })
-	return c.rowHits("", summary.Services, q, r), nil
+	return c.rowHits("", summary.Services, q, out.Result), nil
 }

@@ -119,9 +119,6 @@ func (s *scene) about(state string, n summary.Names, one, many, why string) find
 	if n.Count == 1 && len(n.First) == 1 {
 		f.Link, f.Action = s.call.link(s.call.dc, "services", n.First[0]), "See the service"
 	}
-	if state == broken && s.Hub.Services.AtLeast {
-		f.Title = "At least " + f.Title
-	}
 	return f
 }
 

@@ -163,9 +163,9 @@ func TestAlarmWakesLivePage(t *testing.T) {
 	})
 }
 
-// TestStatusOfEarlierServers checks servers that report neither remote states, paths nor summaries.
-func TestStatusOfEarlierServers(t *testing.T) {
-	h := serve(t, &world{many: 2, name: "web", status: catalog.Critical, earlier: true, failing: rpc.FederationOverview.Name}, false, Config{})
+// TestStatusWithoutPaths checks servers that report neither remote states nor paths.
+func TestStatusWithoutPaths(t *testing.T) {
+	h := serve(t, &world{many: 2, name: "web", status: catalog.Critical, failing: rpc.FederationOverview.Name}, false, Config{})
 	for path, want := range map[string]string{"overview": "dc2 up", "datacenters": "did not report the paths", "datacenters/dc2": "dc2 up"} {
 		if r := get(h, "/ui/dc1/"+path); r.Code != http.StatusOK || !strings.Contains(wordsOf(r.Body.String()), want) {
 			t.Errorf("page %s = %d %s, want 200 with %q", path, r.Code, wordsOf(r.Body.String()), want)

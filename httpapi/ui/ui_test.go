@@ -55,7 +55,6 @@ type world struct {
 	status    catalog.Status
 	restless  bool          // checks and explanations are others each time
 	shuffled  bool          // what comes in any order does so
-	earlier   bool          // the servers run a release without summaries
 	closed    string        // blocked endpoint
 	cost      time.Duration // of a summary
 	summaries int
@@ -156,9 +155,6 @@ func (w *world) Call(ctx context.Context, method string, in, out any) error {
 	case *rpc.DatacentersReply:
 		out.Datacenters = []string{"dc1", "dc2", w.name}
 	case *rpc.SummaryReply:
-		if w.earlier {
-			return fault.Newf(fault.NotFound, "unknown operation")
-		}
 		<-time.After(w.cost)
 		out.Result = summary.Of(w.inventory()).Select(in.(*rpc.SummaryRequest).Query, nil)
 		w.mu.Lock()
@@ -693,16 +689,14 @@ func TestLook(t *testing.T) {
 func TestServicesCost(t *testing.T) {
 	for _, tt := range []struct {
 		many    int
-		earlier bool
 		failing string
 		code    int
 		most    int
 	}{
-		{2500, false, "", 200, 5},
-		{2500, true, "", 200, 6},
-		{2500, false, rpc.CatalogSummary.Name, 500, 2},
+		{2500, "", 200, 5},
+		{2500, rpc.CatalogSummary.Name, 500, 2},
 	} {
-		w := &world{many: tt.many, name: "web", status: catalog.Warning, earlier: tt.earlier, failing: tt.failing}
+		w := &world{many: tt.many, name: "web", status: catalog.Warning, failing: tt.failing}
 		r := get(serve(t, w, false, Config{}), "/ui/dc1/services")
 		if r.Code != tt.code || w.calls > tt.most {
 			t.Errorf("%d services, %q failing: %d with %d calls", tt.many, tt.failing, r.Code, w.calls)

@@ -22,11 +22,10 @@ const valuesShown = 6
 type zonesData struct {
 	filters
 	pager
-	Rows    []zoneRow
-	Total   int
-	Domain  string
-	MayAdd  bool // the token may write records
-	Earlier bool // the servers are too old to support DNS zones
+	Rows   []zoneRow
+	Total  int
+	Domain string
+	MayAdd bool // the token may write records
 }
 
 // zones loads the list of DNS zones. The search term matches part of a zone's name, or any name within the zone.
@@ -35,10 +34,6 @@ func zones(c *call, pg *page) error {
 	d := &zonesData{filters: filtersOf(c), Domain: c.domain()}
 	pg.Data = d
 	out, err := readLive(c, pg, rpc.ZoneList, &rpc.ZoneListRequest{ReadOptions: c.options(), KnowsTypes: true})
-	if d.Earlier = errors.Is(err, fault.NotFound); d.Earlier {
-		pg.interval = liveWait
-		return nil
-	}
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // This file is the fallback for peers that send errors without a Reason, so that only the text identifies the cause. These are Consul,
-// to which commands also talk, and servers up to 0.4.0, which still take part in raft and accept registrations. The texts below are
+// to which commands also talk, and agents of unsupported releases. The texts below are
 // theirs, and must not follow a rewording of today's errors.
 
 // oldPeerReason returns the reason for an error that arrived without one, or "". The kind is empty if an HTTP status hides it.
@@ -44,9 +44,4 @@ func reportsMissingPermission(text string) bool {
 	has := func(part string) bool { return strings.Contains(text, part) }
 	return has("Permission denied") &&
 		slices.ContainsFunc([]string{"lacks permission", " needs ", "use a global token", "which only reads", "which manages only"}, has)
-}
-
-// OldPeerLacksConfigKind reports whether err says that an older server does not know the kind of a config entry.
-func OldPeerLacksConfigKind(err error, kind string) bool {
-	return err != nil && strings.HasSuffix(err.Error(), "invalid config entry kind: "+kind)
 }

@@ -19,9 +19,8 @@ type compiler struct {
 
 // traits is what the compiler has learned about an expression.
 type traits struct {
-	slots      int            // the size of the largest scope
-	checks     []func() error // see Filter.Check
-	readsEmpty bool           // a selector ends at one of EmptyFields
+	slots  int            // the size of the largest scope
+	checks []func() error // see Filter.Check
 }
 
 func (n *negation) compile(c *compiler, s scope) (predicate, error) {
@@ -65,9 +64,6 @@ func (cmp *comparison) compile(c *compiler, s scope) (predicate, error) {
 		t.ifMissing = true
 	}
 	c.checks = append(c.checks, t.check)
-	if last := sel.legs[len(sel.legs)-1]; len(last) > 0 && last[len(last)-1].empty {
-		c.readsEmpty = true
-	}
 	return func(e *evaluation) (bool, error) { return t.anyOf(e, e.slots[sel.slot], sel.legs) }, nil
 }
 

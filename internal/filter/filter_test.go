@@ -212,14 +212,3 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
-
-func TestTooNewFor07(t *testing.T) {
-	for expr, want := range map[string]bool{
-		`Service.PeerName == ""`: true, `((((((Service.Port == 80))))))`: true,
-		`Node.Meta.PeerName == "(((((((("`: false, `not (a in Service.Tags and (Service.Port == 1 or (Service.Port == 2)))`: false,
-	} {
-		if f, err := filter.New[*catalog.Instance](expr); err != nil || f.TooNewFor07(expr) != want {
-			t.Errorf("TooNewFor07(%s) is not %v; error %v", expr, want, err)
-		}
-	}
-}

@@ -197,9 +197,9 @@ func (p *parser) selectorFirst() *comparison {
 	case p.sign("!="):
 		c.negated = true
 	case p.infix("contains"):
-		c.op, c.reversed = opIn, true
+		c.op = opIn
 	case p.infix("not", "contains"):
-		c.op, c.reversed, c.negated = opIn, true, true
+		c.op, c.negated = opIn, true
 	case p.infix("matches"):
 		c.op = opMatches
 	case p.infix("not", "matches"):

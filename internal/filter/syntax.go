@@ -16,12 +16,11 @@ type chain struct {
 
 // comparison applies an operator to the selected value.
 type comparison struct {
-	path     []string
-	op       operator
-	negated  bool
-	reversed bool   // opIn is written as "contains"
-	value    string // unused for opEmpty and opNil
-	text     string // as written, for errors
+	path    []string
+	op      operator
+	negated bool
+	value   string // unused for opEmpty and opNil
+	text    string // as written, for errors
 }
 
 // quantifier is "any" or "all" over a list or a map.

@@ -7,7 +7,6 @@ type Term struct {
 	Path     []string
 	Value    *string // nil for "is empty", "all" and "any"
 	Contains bool    // the operator is "in" or "contains", or the negation of either
-	Reversed bool    // the operator is "contains" or "not contains"
 }
 
 // Terms returns the terms of an expression that New has accepted. It leaves out those about a variable of "any" or "all".
@@ -34,7 +33,7 @@ func (q *quantifier) terms() []Term {
 }
 
 func (c *comparison) terms() []Term {
-	t := Term{Path: c.path, Contains: c.op == opIn, Reversed: c.reversed}
+	t := Term{Path: c.path, Contains: c.op == opIn}
 	if c.op.takesValue() {
 		t.Value = &c.value
 	}

@@ -2,7 +2,9 @@ package version
 
 import (
 	"cmp"
+	"fmt"
 	"runtime/debug"
+	"slices"
 	"strings"
 )
 
@@ -11,6 +13,9 @@ const (
 	API = "1.21.0"
 	// Release is this program's own version number. CHANGELOG.md has a section for each release.
 	Release = "0.9.0"
+	// Oldest is the oldest release whose agents and commands work with this one. capability.Oldest is its level. Stored data of all
+	// releases still opens.
+	Oldest = "0.8.0"
 	// Version is the version that the program reports. Clients compare it with Consul versions, so Release is appended as semver
 	// build metadata, which comparisons ignore. A prerelease suffix would fail constraints such as ">= 1.8.0" in Nomad.
 	Version = API + "+" + Release
@@ -44,45 +49,30 @@ func stamp(key string) string {
 func Build() string { return Version + ":" + shortRevision() }
 
 // UpgradeAdvice ends every message about an agent that runs an unsupported release.
-const UpgradeAdvice = "upgrade agents of 0.7.0 and older through the intermediate releases; see docs/guides/upgrade.md"
+const UpgradeAdvice = "upgrade agents older than " + Oldest + " through the intermediate releases; see docs/guides/upgrade.md"
 
-// IsUnsupported reports whether a Version or Build string belongs to a release before the previous one.
-func IsUnsupported(version string) bool { return version != "" && !IsRelease8OrLater(version) }
+// IsUnsupported reports whether a Version or Build string is known, and belongs to a release before Oldest.
+func IsUnsupported(version string) bool { return version != "" && !isAtLeast(version, Oldest) }
 
-// IsBeforeRelease4 reports whether a Version or Build string belongs to release 0.3.x or an earlier one.
-func IsBeforeRelease4(version string) bool {
-	return version != "" && (!NamesRelease(version) || IsRelease3(version))
+// IsRelease9OrLater reports whether a Version or Build string is known, and belongs to release 0.9.0 or a later one.
+// Delete this when 0.8.0 is no longer supported.
+func IsRelease9OrLater(version string) bool { return isAtLeast(version, "0.9.0") }
+
+// isAtLeast compares the release in a Version or Build string with another release. A string without a release, such as the
+// "1.21.0-dev" of the first releases, is older than all others.
+func isAtLeast(version, release string) bool {
+	_, own, _ := strings.Cut(version, "+")
+	return slices.Compare(parseRelease(own), parseRelease(release)) >= 0
 }
 
-// NamesRelease reports whether version has the "+Release" suffix, which exists since 0.3.0. Earlier releases report "1.21.0-dev".
-func NamesRelease(version string) bool { return strings.Contains(version, "+") }
-
-// IsRelease3 reports whether a Version or Build string belongs to a 0.3.x release.
-func IsRelease3(version string) bool { return strings.Contains(version, "+0.3.") }
-
-// IsRelease4 reports whether a Version or Build string belongs to a 0.4.x release.
-func IsRelease4(version string) bool { return strings.Contains(version, "+0.4.") }
-
-// IsRelease5 reports whether a Version or Build string belongs to a 0.5.x release.
-func IsRelease5(version string) bool { return strings.Contains(version, "+0.5.") }
+// parseRelease returns the three numbers at the start of text.
+func parseRelease(text string) []int {
+	n := make([]int, 3)
+	_, _ = fmt.Sscanf(text, "%d.%d.%d", &n[0], &n[1], &n[2]) // a missing number counts as 0
+	return n
+}
 
 func shortRevision() string {
 	r := strings.TrimSpace(Revision())
 	return r[:min(len(r), 8)] // 8 digits identify a commit
-}
-
-// IsBeforeRelease7 reports whether a Version or Build string belongs to release 0.6.x or an earlier one.
-func IsBeforeRelease7(version string) bool {
-	return IsBeforeRelease4(version) || IsRelease4(version) || IsRelease5(version) || strings.Contains(version, "+0.6.")
-}
-
-// IsRelease8OrLater reports whether a Version or Build string is known, and belongs to release 0.8.0 or a later one.
-func IsRelease8OrLater(version string) bool {
-	return version != "" && !IsBeforeRelease7(version) && !strings.Contains(version, "+0.7.")
-}
-
-// IsRelease9OrLater reports whether a Version or Build string is known, and belongs to release 0.9.0 or a later one.
-// Delete this when 0.8.0 is no longer supported.
-func IsRelease9OrLater(version string) bool {
-	return IsRelease8OrLater(version) && !strings.Contains(version, "+0.8.")
 }

@@ -25,3 +25,14 @@ func TestChangelogBeginsWithRelease(t *testing.T) {
 		t.Errorf("the newest release in CHANGELOG.md is %q, want %s", m, Release)
 	}
 }
+
+func TestReleasesAreCompared(t *testing.T) {
+	for build, want := range map[string][2]bool{ // unsupported; 0.9.0 or later
+		"": {}, "1.21.0-dev:0a1b": {true}, "1.21.0+0.7.12:0a1b": {true}, "1.21.0+x": {true}, "1.21.0+0.8.0:12345678": {}, "1.21.0+0.8.1": {},
+		"1.21.0+0.9.0:": {false, true}, "1.21.0+0.10.0": {false, true}, "1.21.0+1.0.0": {false, true},
+	} {
+		if got := [2]bool{IsUnsupported(build), IsRelease9OrLater(build)}; got != want {
+			t.Errorf("IsUnsupported and IsRelease9OrLater of %q = %v, want %v", build, got, want)
+		}
+	}
+}

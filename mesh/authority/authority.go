@@ -22,8 +22,7 @@ type Config struct {
 	Domain      string        // DNS domain
 	AutoEncrypt bool          // issue certificates to client agents
 	// File is the optional CA configuration from the agent's config files. If it is set, the first leader creates the CA
-	// immediately. If it is nil, the CA is created on first use, for two reasons: earlier releases can still read the data of a
-	// cluster without a mesh, and a new cluster stays empty for a snapshot restore.
+	// immediately. If it is nil, the CA is created on first use, so that a new cluster stays empty for a snapshot restore.
 	File *ca.Config
 }
 
@@ -33,8 +32,8 @@ type Store interface {
 	CA() *ca.State
 	// WaitCA blocks until CA returns a state other than seen, or ctx is done.
 	WaitCA(ctx context.Context, seen *ca.State)
-	// CanWriteCA returns an error unless this server is the leader and all servers support the CA.
-	CanWriteCA(ctx context.Context) error
+	// VerifyLeader returns an error unless this server is the leader.
+	VerifyLeader(ctx context.Context) error
 	// WriteCA stores next, provided that the current state's index still equals next.Index.
 	WriteCA(ctx context.Context, next *ca.State) error
 	// CaughtUp reports whether this server has applied all entries committed before it started.
@@ -86,7 +85,7 @@ func (a *Authority) change(ctx context.Context, edit func(next *ca.State) error)
 	case <-ctx.Done():
 		return fault.Newf(fault.Unavailable, "another change of the certificate authority is in progress: %w", context.Cause(ctx))
 	}
-	if err := a.deps.Store.CanWriteCA(ctx); err != nil {
+	if err := a.deps.Store.VerifyLeader(ctx); err != nil {
 		return err
 	}
 	if err := a.checkClock(ctx); err != nil {

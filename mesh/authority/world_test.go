@@ -158,7 +158,7 @@ func (s *server) WaitCA(ctx context.Context, seen *ca.State) {
 	s.dc.await(ctx, func() bool { return s.dc.state != seen })
 }
 
-func (s *server) CanWriteCA(context.Context) error {
+func (s *server) VerifyLeader(context.Context) error {
 	if !s.IsLeader() {
 		return fault.NotLeader
 	}

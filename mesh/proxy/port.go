@@ -16,7 +16,7 @@ const portProtocol = protocol + ";port="
 // errNoPorts returns the error for a peer that does not support named ports. The error aborts the handshake before the caller's
 // certificate is sent, so the peer never dials its default port.
 func errNoPorts(port string) error {
-	return refuse(reasonNoInstance, "the sidecar cannot select the port %q: upgrade it to release 0.3.0", port)
+	return refuse(reasonNoInstance, "the sidecar cannot select the port %q: upgrade it", port)
 }
 
 // protocol returns the ALPN name for the route's sidecars.

@@ -123,7 +123,7 @@ const (
 	methodStatus  = "status"  // to a Process
 	methodExplain = "explain" // to a Process
 	methodRefresh = "refresh" // to a Process
-	methodPing    = "ping"    // to the agent; an older agent's "unknown method" error also counts as a reply
+	methodPing    = "ping"    // to the agent; an error also counts as a reply
 	methodQuery   = "query"   // to the agent
 )
 

@@ -9,7 +9,7 @@ const (
 	maxText = 300
 )
 
-// Findings is what the agents of one datacenter know about a Change, and its leader cannot know. Release 0.7.0 sends none.
+// Findings is what the agents of one datacenter know about a Change, and its leader cannot know.
 type Findings struct {
 	// Leading has folded names of services that lead to the change in this datacenter, and that Change.Services lacks. It is cut after
 	// MaxServices+1 names.

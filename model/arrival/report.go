@@ -53,7 +53,7 @@ type Report struct {
 	// Agents counts the members of the datacenters that have answered.
 	Agents, Confirmed int
 	Gaps              []Gap // the degraded ones come first
-	// Ignored lists the gaps that have no effect on the State. It is nil if an agent of release 0.7.0 has made or relayed the report.
+	// Ignored lists the gaps that have no effect on the State.
 	Ignored []Gap
 	// Early is set while a server or a datacenter is missing. The other agents must confirm again after it.
 	Early bool `json:",omitempty"`

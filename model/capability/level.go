@@ -21,8 +21,6 @@ const (
 	// Outage adds the grace period for sessions of unresponsive nodes. It also adds the data ID, which tells a secondary datacenter
 	// which cluster created the ACLs and config entries that it replicates.
 	Outage Level = 4
-	// LenientRules means that servers parse all ACL rules that Consul accepts. It adds no commands.
-	LenientRules = Outage
 	// Steering adds traffic policies, drains, and the HealthySince timestamps that Warmup uses.
 	Steering Level = 5
 	// Federation adds datacenter promotion, blocked tokens, and these WAN protocols: hub links, gossip over the server port, the
@@ -42,24 +40,21 @@ const (
 	Threshold Level = 9
 	// Renames adds conditions to registrations and deregistrations, and moves the services of a renamed agent to its new name.
 	Renames Level = 10
-	// SignOn adds auth methods of type oidc. An earlier release would show their secrets to acl:read.
+	// SignOn adds auth methods of type oidc.
 	SignOn Level = 11
 	// KeptCopies lets a secondary datacenter delete an auth method without its copies of global tokens. It also adds the
-	// ECDHCurves of mesh entries, and the filters of subsets that release 0.7.0 cannot compile.
+	// ECDHCurves of mesh entries, and the record of the failed servers that were removed without an operator.
 	KeptCopies Level = 12
-	// LenientLogins means that servers accept the forms of auth methods and selectors that Consul accepts. It adds no commands.
-	LenientLogins = KeptCopies
-	// KeptInvitations means that servers know revocations that leave the machine's invitation open. It adds no commands.
-	KeptInvitations = KeptCopies
-	// RemovedServers adds the record of the failed servers that were removed without an operator.
-	RemovedServers = KeptCopies
 
+	// Oldest is the level of version.Oldest, which every supported agent has. Lower levels only label stored data, so no feature
+	// waits for them; test/arch checks that.
+	Oldest = KeptCopies
 	// Latest is the level of this release.
 	Latest = KeptCopies
 )
 
 // IsUnsupported reports whether l is known, and belongs to a release for which version.IsUnsupported holds.
-func (l Level) IsUnsupported() bool { return l != 0 && l < KeptCopies }
+func (l Level) IsUnsupported() bool { return l != 0 && l < Oldest }
 
 // Release returns the first release that supports l.
 func (l Level) Release() string {

@@ -11,8 +11,7 @@ import (
 const MaxDrain = 72 * time.Hour
 
 // drainedNodeKey is the key of Drain.NodeMeta that selects a node by its name.
-// It is not a valid node metadata key, so release 0.3.0 drains nothing.
-// A new field in Drain would be unsafe: that release would ignore the field and drain the whole datacenter.
+// It is not a valid node metadata key. Stored drains contain it, so it must not change.
 const drainedNodeKey = "consul:node"
 
 // Drain temporarily removes instances from DNS answers. It applies only to the datacenter that stores it. An instance is drained if

@@ -27,7 +27,6 @@ type DrainOrder struct {
 	Zone     string
 	NodeMeta map[string]string
 	// Node selects one node by its name. It cannot be combined with Zone or NodeMeta.
-	// Release 0.3.0 ignores this field, so it sees no selector and refuses the order.
 	Node string `json:",omitempty" cbor:",omitempty"`
 	// WholeDatacenter drains all nodes, and cannot be combined with Zone or NodeMeta. It must be explicit, so that a forgotten
 	// selector does not drain everything.

@@ -107,7 +107,7 @@ type ServerLink struct {
 type FederationProblem struct {
 	Datacenter string // the affected remote datacenter; "" if unknown
 	Text       string // one line with the cause and what to do
-	Code       Code   `json:",omitempty"`                   // empty before release 0.6.0
+	Code       Code   `json:",omitempty"`
 	Value      string `json:",omitempty"`                   // for the placeholder in the problem's remedy
 	Brief      string `json:",omitempty"`                   // Text without its advice, for reports that print the problem's remedy
 	Steps      string `json:",omitempty" cbor:",omitempty"` // replaces that remedy

@@ -88,7 +88,7 @@ var (
 	ZoneUnanswered = Problem{
 		Code: "zone-unanswered", Topic: "zones", Severity: Advice,
 		Meaning: "Some agents do not answer a DNS zone, or an ALIAS in it.",
-		Remedy:  do("give their DNS token the right that the message names, or upgrade them"),
+		Remedy:  do("give their DNS token the right that the message names"),
 	}
 	RecordRejected = Problem{
 		Code: "record-rejected", Topic: "zones", Severity: Degraded,

@@ -36,7 +36,7 @@ type Setup struct {
 	Findings []SetupFinding
 	// Outages says what has happened at the servers' addresses, for each datacenter that has worked and is silent now.
 	Outages map[string]string `json:",omitempty" cbor:"-"`
-	// Confirmed is set if the agent has no fault, and the servers have confirmed that they reach it, or run an earlier release.
+	// Confirmed is set if the agent has no fault, and the servers have confirmed that they reach it.
 	Confirmed bool `cbor:"-"`
 }
 

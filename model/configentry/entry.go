@@ -161,23 +161,6 @@ func CheckKind(name string) error {
 	return nil
 }
 
-// NewerPolicy is a pseudo-kind for writing a traffic policy that sets Everywhere. A 0.3.0 server rejects the unknown kind instead
-// of silently dropping the field.
-const NewerPolicy = KindTrafficPolicy + " with Everywhere"
-
-// ThresholdPolicy is like NewerPolicy, but for a policy that sets LastResortBelow, which a 0.4.0 server does not support.
-const ThresholdPolicy = KindTrafficPolicy + " with LastResortBelow"
-
-// ExplainOldServer adds upgrade advice to the error with which an older server rejects a newer kind. Other errors are
-// returned unchanged.
-func ExplainOldServer(err error) error {
-	rejects := func(kind string) bool { return fault.OldPeerLacksConfigKind(err, kind) }
-	if !slices.ContainsFunc([]string{ThresholdPolicy, NewerPolicy, KindClientNetworks, KindTrafficPolicy}, rejects) {
-		return err
-	}
-	return fmt.Errorf("a server of this or the primary datacenter runs a release before 0.5.0: upgrade all servers first (%w)", err)
-}
-
 func (e *Entry) definition() definition {
 	k, ok := kinds()[e.Kind]
 	if !ok {

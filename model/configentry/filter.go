@@ -64,13 +64,3 @@ func checkFilter(expr string) error {
 	}
 	return f.Check()
 }
-
-// HasFilterTooNewFor07 reports whether e has a filter that release 0.7.0 may refuse, and that the stored entry old lacks. A secondary
-// datacenter of that release would stop replicating config entries. The method goes with the support for 0.7.0.
-func (e *Entry) HasFilterTooNewFor07(old *Entry) bool {
-	return slices.ContainsFunc(e.subsetsSince(old), func(name string) bool {
-		expr := e.subsets()[name].Filter
-		f, err := filter.New[*catalog.Instance](expr)
-		return err == nil && f.TooNewFor07(expr)
-	})
-}

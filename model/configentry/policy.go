@@ -62,11 +62,11 @@ func (e *Entry) Leads() bool {
 	return len(valueOf(p.Failover))+len(valueOf(p.Split)) > 0
 }
 
-// Everywhere reports whether e is a traffic policy that sets Everywhere, a field that release 0.3.0 does not support. e may be nil.
+// Everywhere reports whether e is a traffic policy that sets Everywhere. e may be nil.
 func (e *Entry) Everywhere() bool { return e.policy().Everywhere }
 
-// HasThreshold reports whether e is a traffic policy that sets LastResortBelow, a field that release 0.4.0 does not support. A value
-// of 0 counts, because it overrides the value in the "*" policy. e may be nil.
+// HasThreshold reports whether e is a traffic policy that sets LastResortBelow. A value of 0 counts,
+// because it overrides the value in the "*" policy. e may be nil.
 func (e *Entry) HasThreshold() bool { return e.policy().LastResortBelow != nil }
 
 // TakesDefaults reports whether the traffic policy "*" applies to a service. The service "consul" is exempt, because agents and

@@ -103,20 +103,6 @@ func (h *Head) Readiness() (expired bool, err error) {
 	return h.Settings.Type() == Secondary && h.Copy.State(time.Now()) == CopyExpired, nil
 }
 
-// ForAgents returns the zone in the form that is pushed to agents. Agents that run release 0.3.0 do not recognize an Empty zone, and
-// would answer NXDOMAIN. An Empty zone therefore gets a wildcard CNAME that points to itself, which makes those agents answer
-// SERVFAIL.
-func (z *Zone) ForAgents() *Zone {
-	if z == nil || !z.Empty() {
-		return z
-	}
-	target, err := CNAME.ParseData("*." + z.Name)
-	if err != nil { // the zone's name leaves no room for names below it
-		return z
-	}
-	return z.with(z.Head, []*Set{{Name: "*." + z.Name, Type: CNAME, Data: []Data{target}}})
-}
-
 // Severity says how bad the state is for the zone's answers.
 func (s CopyState) Severity() condition.Severity {
 	switch s {

@@ -11,7 +11,7 @@ import (
 // immutable.
 type List struct {
 	Zones []ListEntry // the zones that are not forwarded, sorted by name
-	// Forwarded is sorted by name. It is separate from Zones because release 0.3.0 would mistake forwarded zones for empty zones.
+	// Forwarded is sorted by name.
 	Forwarded []ListEntry `cbor:",omitempty"`
 	// Clients holds the networks of the client-networks config entry.
 	// They are sent with the zones, because an agent needs both before it can tell where to look up a name.

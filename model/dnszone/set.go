@@ -126,7 +126,7 @@ func (t Type) Text(d Data) string {
 		return text
 	}
 	again, err := t.ParseData(text)
-	if err != nil || !bytes.Equal(again, d) || t.tooLongForRelease6(text) { // the library cannot print all data
+	if err != nil || !bytes.Equal(again, d) { // the library cannot print all data
 		return strings.TrimSpace(fmt.Sprintf(`\# %d %x`, len(d), d))
 	}
 	return text

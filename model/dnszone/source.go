@@ -10,8 +10,8 @@ import (
 	"consul.internal/model/upstream"
 )
 
-// Source lists the servers from which a secondary zone is copied. Like Head.Copy, it is excluded from the zone's fingerprint, so
-// that a 0.3.0 agent treats the zone as an ordinary zone. Every change of Source still raises the zone's ModifyIndex.
+// Source lists the servers from which a secondary zone is copied. Like Head.Copy, it is excluded from the zone's fingerprint.
+// Every change of Source still raises the zone's ModifyIndex.
 type Source struct {
 	Primaries []string `cbor:",omitempty" json:",omitempty"` // addresses with ports
 	Key       string   `cbor:",omitempty" json:",omitempty"` // name of the TSIG key that signs all messages

@@ -92,13 +92,6 @@ func (t Type) cutValue(text string) (rest string, value []byte, err error) {
 	return words[0] + " " + words[1] + ` ""`, value, nil
 }
 
-// tooLongForRelease6 reports whether agents and commands up to release 0.6.0 can parse a record only in the generic form. They exchange
-// records as text. The function goes with release 0.9.0.
-func (t Type) tooLongForRelease6(text string) bool {
-	_, value, _ := t.cutValue(text)
-	return len(value) > maxString
-}
-
 // bytesOf returns the content of a field without its quotes and escapes. The field must have passed checkEscapes.
 func bytesOf(word string) (b []byte) {
 	for i := 0; i < len(word); i++ {

@@ -19,10 +19,9 @@ type Head struct {
 	Serial   uint32 // overrides the serial in the stored SOA record
 	// CreateIndex and ModifyIndex are chosen by the primary datacenter, and are the same in every datacenter.
 	CreateIndex, ModifyIndex uint64
-	// Changed is the Unix time of the last change, or 0 if unknown. Release 0.3.0 drops this field, so it is not part of the
-	// fingerprint.
+	// Changed is the Unix time of the last change, or 0 if unknown. It is not part of the fingerprint.
 	Changed int64 `cbor:",omitempty" json:"-" level:"8"`
-	// Copy is the transfer status of a secondary zone. It is not part of the fingerprint, because release 0.3.0 lacks the field.
+	// Copy is the transfer status of a secondary zone. It is not part of the fingerprint.
 	Copy CopyStatus `cbor:",omitzero" json:"-" level:"8"`
 }
 

@@ -59,7 +59,7 @@ type Change struct {
 	Accessor string `cbor:",omitempty"`
 	// Lasting is set if the change is also recorded in the Journal.
 	Lasting bool `cbor:",omitempty"`
-	// Machine is set for the record of an enrolled machine, whose name is in Node. A server that runs release 0.4.0 sets neither field.
+	// Machine is set for the record of an enrolled machine, whose name is in Node.
 	Machine *Machine `cbor:",omitempty" json:"-"`
 	// Entry is the raft index of the log entry that made the change, or 0 if unknown. Committed is the index of the last log entry
 	// in the same transaction.

@@ -49,6 +49,3 @@ func (ig Ignore) UnmatchedNotes() (notes []string) {
 	}
 	return notes
 }
-
-// IgnoreUnsupported is the warning for a reply that lacks the list of ignored agents. It goes with the support for release 0.7.0.
-const IgnoreUnsupported = "-ignore has no effect, because the agent or a server runs a release before 0.8.0"

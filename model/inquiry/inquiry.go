@@ -23,7 +23,6 @@ const (
 	NoRight      Cause = "no-right"
 	Failed       Cause = "failed"
 	OldAgent     Cause = "old-agent"
-	OldServer    Cause = "old-server"
 	Vanished     Cause = "vanished" // during a wait; also a cause at a datacenter
 	Replaced     Cause = "replaced" // during a wait, by another agent with its name
 	Removed      Cause = "removed"  // by autopilot
@@ -52,7 +51,7 @@ func (c Cause) IsUnknown() bool {
 
 // Lasts reports whether asking again is pointless until an operator has acted.
 func (c Cause) Lasts() bool {
-	return slices.Contains([]Cause{OldAgent, OldServer, OldDatacenter, Refuses, FromBranch, MembersChanged}, c)
+	return slices.Contains([]Cause{OldAgent, OldDatacenter, Refuses, FromBranch, MembersChanged}, c)
 }
 
 // Text returns the words that follow the name of the member or datacenter.
@@ -85,13 +84,11 @@ func (c Cause) Text() string {
 	case Erred:
 		return "the datacenter answers with an error, which the log of the asking leader shows"
 	case OldAgent:
-		return "runs a release before 0.7.0, which cannot be asked"
-	case OldServer:
-		return "is connected to a server of a release before 0.7.0, which cannot ask it"
+		return "runs an unsupported release, which cannot be asked"
 	case Silent:
 		return "the datacenter has no leader, or does not answer"
 	case OldDatacenter:
-		return "a server there, or on the way there, runs a release before 0.7.0"
+		return "a server there, or on the way there, runs an unsupported release"
 	case Refuses:
 		return "the datacenter refuses the leader's DNS token, which must be global and have node:read for all nodes"
 	case FromBranch:
@@ -119,11 +116,6 @@ func (c Cause) Remedy(datacenter, node string, role Enrolled) string {
 	return fmt.Sprintf(gone+`"consul force-leave %s" in %s`, shell.Args(name), datacenter)
 }
 
-// ForgetsRemovedNote returns the note for a datacenter that cannot record removed servers. It goes with the support for release 0.7.0.
-func ForgetsRemovedNote(datacenter string) string {
-	return "until all servers of " + datacenter + " run release 0.8.0, a server that autopilot has removed there is overlooked, although it may still run"
-}
-
 // Gaps holds the causes by folded node name.
 type Gaps map[string]Cause
 
@@ -140,14 +132,5 @@ func (g *Gaps) Add(node string, c Cause) {
 func (g *Gaps) Merge(o Gaps) {
 	for node, c := range o {
 		g.Add(node, c)
-	}
-}
-
-// ForRelease7 replaces the causes that release 0.7.0 would take for faults of a live agent. It goes with the support for that release.
-func (g Gaps) ForRelease7() {
-	for node, c := range g {
-		if c == Removed || c == Left {
-			g[node] = Failed
-		}
 	}
 }

@@ -11,8 +11,7 @@ import (
 )
 
 // TrialKey is the Meta key of a service-intentions entry that holds the end time of a trial, in RFC 3339 format. During a trial,
-// connections to the entry's service are let through even if they are denied. Release 0.2.0 stores the key, but still refuses such
-// connections.
+// connections to the entry's service are let through even if they are denied.
 const TrialKey = "intentions-trial-until"
 
 // MaxTrial is how far ahead the end of a trial may be.
@@ -22,7 +21,7 @@ const MaxTrial = 7 * 24 * time.Hour
 const clockSlack = time.Minute
 
 // placeholder is the name of a dummy source in an entry that has a trial but no intentions. It is needed because every release
-// refuses an entry without sources. Release 0.2.0 treats the dummy as a real intention, so its action is deny.
+// refuses an entry without sources. Its action is deny.
 const placeholder = "(trial)"
 
 func isPlaceholder(s *configentry.Source) bool {

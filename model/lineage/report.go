@@ -29,7 +29,7 @@ type Report struct {
 	Missing []string `json:",omitempty"`
 	// RefusesWrites is set while this server has stopped because of another history.
 	RefusesWrites bool `json:",omitempty"`
-	// Ours and Theirs describe this server's history and the rival one. Release 0.6.0 omits them.
+	// Ours and Theirs describe this server's history and the rival one.
 	Ours, Theirs *Side `json:",omitempty"`
 	// AwaitsKept is set while this server has given way, and only servers of the dropped history answer.
 	AwaitsKept *Awaited `json:",omitempty"`

@@ -5,7 +5,7 @@ import "slices"
 // Machine identifies a running server. The ID alone is not enough, because a copy of a server has it too.
 type Machine struct{ ID, Address string }
 
-// Server is what one server says about its log. Release 0.6.0 sends only ID, Lineage, Voters and Collides.
+// Server is what one server says about its log.
 type Server struct {
 	ID      string
 	Address string `cbor:",omitempty"` // for raft

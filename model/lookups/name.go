@@ -118,7 +118,7 @@ func (n Name) FailedHits() (hits [2]Hit) {
 
 // Execution says which prepared query a server has executed.
 type Execution struct {
-	Label string `cbor:",omitempty"` // see QueryLabel; a server of release 0.6.0 leaves it empty
+	Label string `cbor:",omitempty"` // see QueryLabel
 	// Varying is set if the query is a template that has derived an existing service from the name.
 	Varying bool `cbor:",omitempty"`
 }

@@ -68,7 +68,7 @@ type Report struct {
 	// Listed is the time of the last read that has listed all services, if it matters.
 	Listed  time.Time `json:",omitzero"`
 	Unknown []Gap
-	// Ignored lists the gaps that Request.Ignore waives. It is nil if an agent of release 0.7.0 has made or relayed the report.
+	// Ignored lists the gaps that Request.Ignore waives.
 	Ignored []Gap
 	Notes   []string `json:",omitempty"` // have no effect on Complete
 }

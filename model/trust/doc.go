@@ -67,8 +67,7 @@
 //
 // A revocation cancels the machine's invitation, because a thief may have found it there. [RevokingClients] marks the records so that
 // it does not; they still count as uses. A later plain revocation of such a machine adds the invitation to Ledger.Cancelled. The mark
-// needs no new raft command or data format. Release 0.7.0 ignores it, so it locks the machines out and cancels the invitation. The
-// leader therefore writes the mark only if all servers of the site know it. No other site gets the records of client agents.
+// needs no new raft command or data format. No other site gets the records of client agents.
 //
 // Raft also remembers the latest invitations for several machines that were spent or have expired ([EndedInvitation]), and when each
 // last refused a machine. They serve only the [Outlook], which tells an operator that a group cannot grow.

@@ -38,7 +38,7 @@ type Invitation struct {
 	Uses     int      // the most machines that may enrol
 	Expires  time.Time
 	Created  time.Time `json:",omitzero"` // zero if release 0.7.0 or earlier has created it
-	// Used is set only in lists, and counts revoked machines too. Servers of release 0.7.0 leave it out.
+	// Used is set only in lists, and counts revoked machines too.
 	Used int `json:",omitempty" cbor:",omitempty"`
 }
 

@@ -41,7 +41,7 @@ type Machine struct {
 	Epoch      Epoch `json:",omitempty"` // of its site, when the machine was recorded
 	Enrolled   time.Time
 	Revoked    time.Time `json:",omitzero"`
-	// KeepsInvitation is set if the revocation has left the invitation open. Release 0.7.0 ignores the field, and so cancels it.
+	// KeepsInvitation is set if the revocation has left the invitation open.
 	KeepsInvitation bool `json:",omitempty" cbor:",omitempty"`
 }
 

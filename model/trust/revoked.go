@@ -39,7 +39,7 @@ func (l *Ledger) IsRevokedServer(datacenter, name string) (revoked bool) {
 // PoolServer is a member of the WAN pool.
 type PoolServer struct {
 	Datacenter, Name string
-	Epoch            *Epoch // nil if the server announces none, as before release 0.6.0, or is known only from disk
+	Epoch            *Epoch // nil if the server announces none, or is known only from disk
 	Alive            bool
 }
 

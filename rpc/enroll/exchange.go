@@ -20,7 +20,7 @@ const (
 	maxApplication = 4 << 10
 )
 
-// Witness is a machine's statement about the rebuild that its peer in an exchange belongs to. Release 0.4.0 does not send it.
+// Witness is a machine's statement about the rebuild that its peer in an exchange belongs to.
 type Witness int
 
 const (
@@ -33,7 +33,7 @@ const (
 type Offer struct {
 	Seed   []byte        // from a new machine or a client agent; see trust.Machine.Secrets
 	Ledger *trust.Ledger // from a server
-	// Fetches is set by a new machine or a client agent that accepts Answer.Secrets. Release 0.4.0 supports only derived secrets.
+	// Fetches is as in rpc.AdmitRequest. New machines and client agents set it.
 	Fetches bool
 	// Digests identifies the secrets that a client agent has.
 	Digests trust.Tokens
@@ -65,7 +65,7 @@ type Answer struct {
 	Secrets trust.Tokens // the tokens of a new machine or a client agent, as far as they exist
 	// Unconfirmed is set if no leader has answered, so that Secrets may be older than those of the client agent.
 	Unconfirmed bool
-	// Leaderless is set for a client agent if the server knows no leader. Release 0.6.0 never sets it.
+	// Leaderless is set for a client agent if the server knows no leader.
 	Leaderless bool
 	// HubContacts holds the saved addresses of the hubs, by datacenter, because the servers in Hubs may be gone.
 	HubContacts map[string][]string
@@ -82,7 +82,7 @@ type Answer struct {
 }
 
 // ErrNoEnrolment means that a server does not speak tlsx.ExchangeProtocol.
-var ErrNoEnrolment = errors.New("it is not an enrolled server: check the address, and that the server runs release 0.4.0 or later")
+var ErrNoEnrolment = errors.New("it is not an enrolled server: check the address, and that the server runs a supported release")
 
 // Exchange sends one offer on c, and closes c. The offer callback receives the server's certificates, and must verify them.
 // Nothing but the machine's own certificate is sent before that.

@@ -37,8 +37,7 @@ func Answer(c net.Conn) {
 }
 
 // probe tests whether packets of the given size pass in both directions; 0 leaves the size to the kernel. Any response shows that
-// the first packet has arrived. Closing the connection counts as a response, because that is how other programs and release 0.2.0
-// react.
+// the first packet has arrived. Closing the connection counts as a response, because that is how other programs react.
 func (d *Dialer) probe(ctx context.Context, addr string, size int) outcome {
 	began := time.Now()
 	dialing, cancel := context.WithTimeout(ctx, connectTimeout)

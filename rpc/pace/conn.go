@@ -50,7 +50,6 @@ type Conn struct {
 	owed    int // echoes to send
 	echoing bool
 	ended   bool
-	foreign bool // see Foreign
 }
 
 // NewConn wraps c, whose Write must be atomic.
@@ -128,16 +127,7 @@ func (c *Conn) noteEcho() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	notify.Signal(c.echoed)
-	c.foreign = !c.window.Echoed()
-	return !c.foreign
-}
-
-// Foreign reports whether the peer has sent something else than frames. That is how a server without pacing shows, because the
-// first bytes of HTTP/2 read as an echo.
-func (c *Conn) Foreign() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.foreign
+	return c.window.Echoed()
 }
 
 // oweEcho has another goroutine send an echo. If the reader did that, both readers could block on full socket buffers.

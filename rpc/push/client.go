@@ -114,7 +114,7 @@ func (s *Session) handshake(h hello) error {
 		return ErrOldServer
 	}
 	s.peer.NoQueries = !a.Queries
-	s.clock = newSenderClock(min(time.Since(began), maxRoundTrip+s.trip.Excess()), a.Probes)
+	s.clock = newSenderClock(min(time.Since(began), maxRoundTrip+s.trip.Excess()))
 	return nil
 }
 

@@ -54,17 +54,14 @@ type senderClock struct {
 	difference time.Duration // of the last stamp
 	baseline   time.Duration // the difference of a stamp that does not wait
 
-	probes    bool          // the server answers probes
 	roundTrip time.Duration // the shortest one so far
 	late      time.Time     // since when all stamps have been late, or zero
 	probed    time.Time     // when the unanswered probe was sent, or zero
 
-	period time.Time     // see forgetOld
-	least  time.Duration // the smallest difference since period
 }
 
-func newSenderClock(roundTrip time.Duration, probes bool) senderClock {
-	return senderClock{began: time.Now(), period: time.Now(), roundTrip: roundTrip, probes: probes}
+func newSenderClock(roundTrip time.Duration) senderClock {
+	return senderClock{began: time.Now(), roundTrip: roundTrip}
 }
 
 // note takes the stamp that has just arrived, and ignores anything else. It reports whether the caller must send a probe.
@@ -76,8 +73,6 @@ func (c *senderClock) note(stamp []byte) (probe bool) {
 	c.difference += time.Duration(change) * time.Millisecond
 	c.stamped, c.baseline = time.Now(), min(c.baseline, c.difference)
 	switch {
-	case !c.probes:
-		c.forgetOld()
 	case c.difference-c.baseline <= probeDelay:
 		c.late = time.Time{}
 	case c.late.IsZero():
@@ -97,15 +92,6 @@ func (c *senderClock) answered() {
 	took := time.Since(c.probed)
 	c.probed, c.roundTrip = time.Time{}, min(c.roundTrip, took)
 	c.baseline = max(c.baseline, c.difference-(took-c.roundTrip))
-}
-
-// forgetOld takes an excess that has lasted for two periods for a difference of the clocks. It serves servers of 0.6.0, which answer
-// no probes, and goes with release 0.9.0.
-func (c *senderClock) forgetOld() {
-	const period = 5 * time.Second // outlasts every stall that a session survives
-	if c.least = min(c.least, c.difference); time.Since(c.period) > period {
-		c.baseline, c.least, c.period = c.least, c.difference, time.Now()
-	}
 }
 
 // delay returns how long an event has waited that is read now.

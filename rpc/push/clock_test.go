@@ -12,11 +12,10 @@ func TestSenderClock(t *testing.T) {
 		"a steady path":      {{1000, 1000, 0}, {2000, 2000, 0}},
 		"a stall":            {{1000, 2500, 1500}, {2000, 2500, 500}, {3000, 3000, 0}},
 		"a slow handshake":   {{1000, 700, 0}, {2000, 1900, 200}},
-		"a paused sender":    {{1000, 2000, 1000}, {5000, 6000, 1000}, {11000, 12000, 0}},
 		"a stamp that wraps": {{1<<16 - 500, 1<<16 + 200, 700}, {1<<16 + 500, 1<<16 + 500, 0}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newSenderClock(0, false)
+			c := newSenderClock(0)
 			for _, w := range writes {
 				time.Sleep(time.Duration(w.read)*time.Millisecond - time.Since(c.began))
 				c.note([]byte{byte(w.sent >> 8), byte(w.sent)})
@@ -35,7 +34,7 @@ func TestProbeTellsQueueFromClock(t *testing.T) {
 		"a steady path": {}, "a queue": {queue: 3 * time.Second}, "a paused sender": {paused: time.Second}, "both": {time.Second, time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, probes := newSenderClock(roundTrip, true), 0
+			c, probes := newSenderClock(roundTrip), 0
 			note := func() bool {
 				sent := stampSince(c.began.Add(tt.queue + tt.paused))
 				return c.note([]byte{byte(sent >> 8), byte(sent)})

@@ -45,7 +45,7 @@ func (c *conn) run() error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkRelease(ctx, h); err != nil {
+	if err := c.checkRelease(h); err != nil {
 		return err
 	}
 	r := Request{h.Datacenter, h.Hop, h.Node, h.Limit} // unchanged, because an opRetry must name the request as the peer sent it
@@ -56,7 +56,7 @@ func (c *conn) run() error {
 		c.greeted = time.Now()
 	}
 	if h.Shared {
-		if err := c.answerHello(answer{Version: version, Shared: true, Full: true, Probes: true, Queries: true}); err != nil {
+		if err := c.answerHello(answer{Version: version, Shared: true, Probes: true, Queries: true}); err != nil {
 			return err
 		}
 		c.node = h.Node

@@ -19,7 +19,7 @@ const (
 	lengthSize = 4
 	// version is the protocol version, which each side sends in its first frame.
 	version = 2
-	// minVersion is the oldest protocol version that a peer may speak. It is that of release 0.3.0.
+	// minVersion is the oldest protocol version that a peer may speak.
 	minVersion = 2
 )
 
@@ -33,7 +33,7 @@ type hello struct {
 	Pings      bool          `cbor:",omitempty"` // the agent answers pings
 	Shared     bool          `cbor:",omitempty"` // offers a shared connection
 	Limit      view.Detour   `cbor:",omitempty"` // longest accepted relay chain; see Request.Limit
-	Stamps     bool          `cbor:",omitempty"` // asks for the stamps of clock.go; servers before 0.6.0 send none
+	Stamps     bool          `cbor:",omitempty"` // asks for the stamps of clock.go
 	Questions  bool          `cbor:",omitempty"` // the agent answers the questions of question.go
 }
 
@@ -46,15 +46,13 @@ type answer struct {
 	Shared  bool          `cbor:",omitempty"` // the connection is shared, and an opAnswer will answer the hello's request
 	Watched bool          `cbor:",omitempty"` // the client should not retry until it receives an opRetry
 	Relayed bool          `cbor:",omitempty"` // the error is view.ErrRelayed
-	Full    bool          `cbor:",omitempty"` // always set: agents up to 0.6.0 otherwise keep no full copy
-	Zones   bool          `cbor:",omitempty"` // likewise, or they do not wait for the list of DNS zones
-	Probes  bool          `cbor:",omitempty"` // the server answers the probes of clock.go
+	Probes  bool          `cbor:",omitempty"` // always set, or release 0.8.0 sends no probes; delete it with the support for that release
 	Queries bool          `cbor:",omitempty"` // the server knows view.KindQueries
 }
 
 // answerOf returns the answer that refuses a session with err, or accepts it if err is nil.
 func answerOf(err error) answer {
-	a := answer{Version: version, Full: true, Zones: true, Probes: true, Queries: true}
+	a := answer{Version: version, Probes: true, Queries: true}
 	if err != nil {
 		a.Kind, a.Error, a.Relayed = string(fault.Of(err)), err.Error(), errors.Is(err, view.ErrRelayed)
 	}

@@ -35,7 +35,6 @@ type datacenter struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	silent atomic.Pointer[time.Time] // since when the leader is silent, or nil
-	old    atomic.Bool               // gossip shows that all agents run an unsupported release
 	slow   chan struct{}             // optional; see slowSubscriber
 
 	mu   sync.Mutex
@@ -75,7 +74,6 @@ func newDatacenter(t *testing.T, change ...func(*view.FeedConfig)) *datacenter {
 	var err error
 	mayWrite := func(_ context.Context, token, node string) bool { return token == "token of "+node }
 	d.server, err = push.NewServer(push.Deps{LeaderAge: age, Lost: d.addLost, MayWrite: mayWrite, Logger: zaptest.NewLogger(t),
-		TooOld: func(string) bool { return d.old.Load() },
 		Subscribe: func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
 			if r.Datacenter != "" {
 				return nil, fault.Newf(fault.NotFound, "no datacenter %q is known here", r.Datacenter)

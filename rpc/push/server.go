@@ -60,9 +60,7 @@ type Deps struct {
 	MayWrite func(ctx context.Context, token, node string) bool
 	// Untrusted is optional. It reports whether the node name sent on a connection must be ignored.
 	Untrusted func(net.Conn) bool
-	// TooOld is optional. It reports whether the build tag of a client agent shows a release that must get no names.
-	TooOld func(node string) bool
-	Logger *zap.Logger
+	Logger    *zap.Logger
 }
 
 // Server serves the subscriptions of other agents.

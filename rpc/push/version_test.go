@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,23 +46,7 @@ func readUntil(t *testing.T, c net.Conn, text string) []byte {
 	}
 }
 
-// TestServerRefusesOldAgent has an agent of release 0.2.0, which speaks version 1, and one of release 0.3.0.
-func TestServerRefusesOldAgent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := newDatacenter(t)
-		for version, want := range map[int]bool{1: true, 2: false} {
-			c := d.dial()
-			writeMessage(t, c, map[string]any{"Version": version})
-			answer := readUntil(t, c, "Version")
-			if got := bytes.Contains(answer, []byte("through the intermediate releases")); got != want {
-				t.Errorf("the answer to version %d is %q; advice to upgrade: got %t, want %t", version, answer, got, want)
-			}
-			c.Close()
-		}
-	})
-}
-
-// TestAgentRefusesOldServer has a server of release 0.2.0, which sends no version, and one of release 0.3.0.
+// TestAgentRefusesOldServer has a server of release 0.2.0, which sends no version, and a current one.
 func TestAgentRefusesOldServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, err := push.NewClient()
@@ -87,37 +70,23 @@ func TestAgentRefusesOldServer(t *testing.T) {
 	})
 }
 
-func TestBuildTagEndsSession(t *testing.T) {
+func TestServerRefusesOldAgent(t *testing.T) {
 	type hello struct {
 		Version        int
 		Stamps, Shared bool
 	}
 	synctest.Test(t, func(t *testing.T) {
 		d := newDatacenter(t)
-		staysOpen := func(c net.Conn) bool {
-			_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
-			_, err := io.Copy(io.Discard, c)
-			return errors.Is(err, os.ErrDeadlineExceeded)
-		}
-		early := d.dial()
-		writeMessage(t, early, hello{Version: 2})
-		if !staysOpen(early) {
-			t.Error("the session of release 0.5.0 has ended")
-		}
-		d.old.Store(true)
-		if staysOpen(early) {
-			t.Error("the session stays open after gossip has shown an unsupported release")
-		}
-		c := d.dial()
-		writeMessage(t, c, hello{Version: 2})
-		readUntil(t, c, "through the intermediate releases")
-		c = d.dial()
-		writeMessage(t, c, hello{Version: 2, Shared: true})
-		readUntil(t, c, "Shared") // a server is accepted
-		c = d.dial()
-		writeMessage(t, c, hello{Version: 2, Stamps: true})
-		if !staysOpen(c) {
-			t.Error("an upgraded agent is refused because of its former build tag")
+		for h, want := range map[hello]bool{
+			{Version: 1, Stamps: true}: true, {Version: 2}: true, {Version: 2, Stamps: true}: false, {Version: 2, Shared: true}: false,
+		} {
+			c := d.dial()
+			writeMessage(t, c, h)
+			answer := readUntil(t, c, "Version")
+			if got := bytes.Contains(answer, []byte("through the intermediate releases")); got != want {
+				t.Errorf("the answer to %+v is %q; advice to upgrade: got %t, want %t", h, answer, got, want)
+			}
+			c.Close()
 		}
 	})
 }

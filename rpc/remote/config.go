@@ -102,9 +102,6 @@ type ConnConfig struct {
 	// LastHeard returns when data last arrived from the server on another connection. The field is nil if there is no other
 	// connection.
 	LastHeard func() time.Time
-	// Extends reports whether the server knows the two deadlines of a call, and paced connections. Release 0.7.0 would share out the
-	// later deadline among the servers that it forwards to. Nil means no.
-	Extends func() bool
 	// Memory admits the large replies. Nil gives the Conn budgets of its own.
 	Memory *memory.Replies
 }

@@ -32,8 +32,8 @@ func (c *Conn) dial(ctx context.Context, addr string) (net.Conn, error) {
 	c.mu.Lock()
 	c.current, c.missed = l, 0
 	c.mu.Unlock()
-	// Gossip may still show the version from before a downgrade, so a server that has not understood pacing gets a plain connection.
-	if previous := c.paced.Swap(nil); remote && c.extends() && (previous == nil || !previous.Foreign()) {
+	c.paced.Store(nil)
+	if remote {
 		return c.offerPacing(l) // l is below it, so that the echoes for a large request show that the server is alive
 	}
 	return l, nil

@@ -26,7 +26,7 @@ func kinds() []fault.Kind {
 	}
 }
 
-// reasonKey is the gRPC trailer that carries the fault.Reason of a handler's error. Older releases ignore it.
+// reasonKey is the gRPC trailer that carries the fault.Reason of a handler's error.
 const reasonKey = "fault-reason"
 
 // toWire returns a handler's error as a gRPC status, and puts its reason into the trailer of ss.

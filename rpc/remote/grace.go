@@ -33,22 +33,11 @@ const (
 	large = 2 * pace.Piece
 )
 
-// untilPresent shows gRPC the present deadline of a deadline.Context, for a server that will not move it.
-type untilPresent struct {
-	context.Context
-	at time.Time
-}
-
-func (u untilPresent) Deadline() (time.Time, bool) { return u.at, true }
-
 // invoke is like ClientConn.Invoke, but moves the deadline of ctx as the server says.
 func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string, has room, req *outgoingMessage, rep *incomingMessage) error {
 	ctx = metadata.AppendToOutgoingContext(ctx, classHeader, cpu.ClassOf(ctx).String(), roomHeader, string(has))
 	at, latest, _ := deadline.Of(ctx)
-	movable := at.Before(latest) && c.extends()
-	if at.Before(latest) && !movable {
-		ctx = untilPresent{ctx, at}
-	}
+	movable := at.Before(latest)
 	if !movable && c.cfg.Trip == nil && has == roomSmall { // the reply is one message
 		return channel.Invoke(ctx, path, req, rep, grpc.Trailer(&rep.trailer))
 	}
@@ -94,8 +83,6 @@ func (c *Conn) invoke(ctx context.Context, channel *grpc.ClientConn, path string
 	}
 	return err
 }
-
-func (c *Conn) extends() bool { return c.cfg.Extends != nil && c.cfg.Extends() }
 
 // parseNotice returns the grace in a notice. ok is false for any other message.
 func parseNotice(message []byte) (grace time.Duration, ok bool) {

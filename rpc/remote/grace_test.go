@@ -21,7 +21,7 @@ import (
 )
 
 // withRemotePair runs test with a Conn to a server of another datacenter, behind a path with that round trip and 512 kbit/s.
-func withRemotePair(t *testing.T, roundTrip time.Duration, extends bool, test func(t *testing.T, p *pair)) {
+func withRemotePair(t *testing.T, roundTrip time.Duration, test func(t *testing.T, p *pair)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		defer p.close(t)
@@ -31,7 +31,7 @@ func withRemotePair(t *testing.T, roundTrip time.Duration, extends bool, test fu
 		err := p.conn.Close()
 		if err == nil {
 			p.conn, err = remote.NewConn(remote.ConnConfig{
-				Addr: serverAddr, Dial: p.net.Host("10.0.0.2").Dial, Trip: new(roundtrip.Estimate), Extends: func() bool { return extends },
+				Addr: serverAddr, Dial: p.net.Host("10.0.0.2").Dial, Trip: new(roundtrip.Estimate),
 			})
 		}
 		if err != nil {
@@ -53,16 +53,15 @@ func callWithin(t *testing.T, p *pair, m rpc.Method[thing, thing], in *thing) (t
 func TestServerMovesTheCallersDeadline(t *testing.T) {
 	for name, tt := range map[string]struct {
 		grace    time.Duration
-		old, ok  bool
+		ok       bool
 		duration time.Duration // rounded to seconds
 	}{
 		"no grace":         {duration: time.Second},
 		"too little grace": {grace: time.Second, duration: 2 * time.Second},
 		"enough grace":     {grace: 5 * time.Second, ok: true, duration: 3 * time.Second},
-		"server of 0.7.0":  {grace: 5 * time.Second, old: true, duration: time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRemotePair(t, 20*time.Millisecond, !tt.old, func(t *testing.T, p *pair) {
+			withRemotePair(t, 20*time.Millisecond, func(t *testing.T, p *pair) {
 				took, err := callWithin(t, p, slow, &thing{For: tt.grace})
 				if (err == nil) != tt.ok || took.Round(time.Second) != tt.duration {
 					t.Errorf("the call returned %v after %v, want success = %t after %v", err, took, tt.ok, tt.duration)
@@ -73,7 +72,7 @@ func TestServerMovesTheCallersDeadline(t *testing.T) {
 }
 
 func TestLargeCallOutlastsItsLimit(t *testing.T) {
-	withRemotePair(t, 60*time.Millisecond, true, func(t *testing.T, p *pair) {
+	withRemotePair(t, 60*time.Millisecond, func(t *testing.T, p *pair) {
 		if took, err := callWithin(t, p, echo, &thing{Bytes: make([]byte, 500_000)}); err != nil || p.handler.calls.Load() != 1 {
 			t.Errorf("the call returned %v after %v and %d attempts, want success after one", err, took, p.handler.calls.Load())
 		}
@@ -84,7 +83,7 @@ func TestLargeCallOutlastsItsLimit(t *testing.T) {
 func TestLargeCallEndsWithItsServer(t *testing.T) {
 	for name, at := range map[string]time.Duration{"during the request": 4 * time.Second, "during the reply": 12 * time.Second} {
 		t.Run(name, func(t *testing.T) {
-			withRemotePair(t, 60*time.Millisecond, true, func(t *testing.T, p *pair) {
+			withRemotePair(t, 60*time.Millisecond, func(t *testing.T, p *pair) {
 				time.AfterFunc(at, func() { p.net.Cut("10.0.0.1", "10.0.0.2") })
 				took, err := callWithin(t, p, echo, &thing{Bytes: make([]byte, 500_000)})
 				if fault.Of(err) != fault.Unknown || took < at || took > at+3*time.Second {
@@ -97,7 +96,7 @@ func TestLargeCallEndsWithItsServer(t *testing.T) {
 
 // TestServerWithoutPacing checks that calls reach a server which is older than gossip says.
 func TestServerWithoutPacing(t *testing.T) {
-	withRemotePair(t, 20*time.Millisecond, true, func(t *testing.T, p *pair) {
+	withRemotePair(t, 20*time.Millisecond, func(t *testing.T, p *pair) {
 		if err := p.server.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -120,7 +119,7 @@ func TestServerWithoutPacing(t *testing.T) {
 
 // TestMessagesInPieces checks the sizes around the borders of pieces, in calls and streams.
 func TestMessagesInPieces(t *testing.T) {
-	withRemotePair(t, time.Millisecond, true, func(t *testing.T, p *pair) {
+	withRemotePair(t, time.Millisecond, func(t *testing.T, p *pair) {
 		stream, err := rpc.OpenStream(t.Context(), p.conn, talks)
 		if err != nil {
 			t.Fatal(err)
@@ -150,7 +149,7 @@ func TestMessagesInPieces(t *testing.T) {
 
 // TestSmallCallPassesManyOthers checks calls that are too small for pieces, but together fill the path for ten seconds.
 func TestSmallCallPassesManyOthers(t *testing.T) {
-	withRemotePair(t, 60*time.Millisecond, true, func(t *testing.T, p *pair) {
+	withRemotePair(t, 60*time.Millisecond, func(t *testing.T, p *pair) {
 		var others sync.WaitGroup
 		defer others.Wait()
 		for range 50 {

@@ -68,7 +68,7 @@ func (s *site) serve(host string, own, callers *memory.Replies, h handlerFunc) *
 		return s.net.Host("10.0.0.99").Dial(ctx, addr)
 	}}
 	if s.far {
-		cfg.Trip, cfg.Extends = new(roundtrip.Estimate), func() bool { return true }
+		cfg.Trip = new(roundtrip.Estimate)
 	}
 	conn := harness.Good(remote.NewConn(cfg))(s.T)
 	s.Cleanup(func() {

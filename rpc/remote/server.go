@@ -125,7 +125,7 @@ func (s *Server) call(ctx context.Context, ss grpc.ServerStream, op rpc.Operatio
 	ctx, hush, cancel := withCallDeadline(ctx, ss)
 	defer cancel()
 	defer hush()
-	account := s.deps.Memory.NewAccount(s.deps.CPU.Admit(ctx, callClass(ctx, op.Name, in.body)), Hop(ctx))
+	account := s.deps.Memory.NewAccount(s.deps.CPU.Admit(ctx, callClass(ctx)), Hop(ctx))
 	defer account.Close()
 	r := &replier{Server: s, stream: ss, op: op, out: op.NewOut(), room: roomOf(ctx), hush: hush}
 	err := r.serve(account, in.body)

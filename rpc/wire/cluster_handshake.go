@@ -81,8 +81,8 @@ func (c *handshakenConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// readHandshakeReply returns an error unless the expected server has answered. A closed connection also counts as a wrong server:
-// release 0.2.0 reacts that way, and the expected server is known to run a newer release.
+// readHandshakeReply returns an error unless the expected server has answered. A closed connection also counts as a wrong server,
+// because the expected one would answer.
 func (m *Mux) readHandshakeReply(c net.Conn, to Remote) error {
 	a, err := readAnswer(c)
 	isLocal := to.Datacenter == m.deps.Datacenter

@@ -82,7 +82,7 @@ type Deps struct {
 	NodeID     string
 	Datacenter string // the local datacenter; incoming cluster handshakes must name it
 	// Replaced is called with the address of a server that seems to have been replaced. That server has answered the cluster
-	// handshake with a different cluster ID, or has closed the connection as release 0.2.0 does. Replaced must not block.
+	// handshake with a different cluster ID, or has closed the connection. Replaced must not block.
 	Replaced func(addr string)
 	// Enroll serves connections that negotiate tlsx.EnrollProtocol. It is required if TLS offers
 	// that protocol.

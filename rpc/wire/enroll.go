@@ -40,8 +40,7 @@ func (m *Mux) DialEnroll(ctx context.Context, addr string) (net.Conn, error) {
 	if err = c.HandshakeContext(ctx); err != nil {
 		err = fmt.Errorf("the TLS handshake for this agent's certificate request failed: %w", err)
 	} else if c.ConnectionState().NegotiatedProtocol != tlsx.EnrollProtocol {
-		err = errors.New("the server gives agents no certificates: " +
-			"set auto_encrypt.allow_tls on all servers, and upgrade those of earlier releases")
+		err = errors.New("the server gives agents no certificates: set auto_encrypt.allow_tls on all servers")
 	}
 	if err != nil {
 		_ = raw.Close() // the handshake error is the one to report

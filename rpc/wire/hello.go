@@ -14,7 +14,7 @@ const (
 	firstTLS   byte = 0x16 // TLS handshake record (RFC 8446, 5.1)
 	firstRaft  byte = 0xc1
 	firstCalls byte = 0xc2
-	firstNames byte = 0xc3 // package push session; older servers close the connection
+	firstNames byte = 0xc3 // package push session
 	// FirstPaths selects the protocol of package wan/paths. It is exported because that package writes the byte itself on the
 	// streams of a link.
 	FirstPaths byte = 0xc5

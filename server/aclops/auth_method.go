@@ -2,7 +2,6 @@ package aclops
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
@@ -44,11 +42,6 @@ func (o *loginOps) setMethod(ctx context.Context, in *rpc.ACLMethodSetRequest) (
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "Invalid Auth Method: %w", err)
 	}
-	if v, ok := p.(interface{ Novelty() string }); ok && v.Novelty() != "" {
-		if err := o.admitNovelty(v.Novelty()); err != nil {
-			return nil, err
-		}
-	}
 	if err := o.applyLogin(ctx, &fsm.ChangeLogin{Method: &m}); err != nil {
 		return nil, err
 	}
@@ -56,7 +49,7 @@ func (o *loginOps) setMethod(ctx context.Context, in *rpc.ACLMethodSetRequest) (
 }
 
 // withoutEmptyLogout returns a method's configuration without the keys for logging out at the provider, if they are empty. The official
-// client always sends them. They are not stored, because a leader of an earlier release would refuse each login of the method.
+// client always sends them.
 func withoutEmptyLogout(config map[string]any) map[string]any {
 	config = maps.Clone(config)
 	maps.DeleteFunc(config, func(key string, value any) bool {
@@ -65,14 +58,6 @@ func withoutEmptyLogout(config map[string]any) map[string]any {
 		return empty && (key == "OIDCLogoutURL" || key == "OIDCPostLogoutRedirectURIs")
 	})
 	return config
-}
-
-// admitNovelty refuses what would fail all logins of a method under a leader of release 0.7.0. It goes with the support for that release.
-func (o *loginOps) admitNovelty(what string) error {
-	if err := o.Store.RequireLevel(capability.LenientLogins); err != nil {
-		return fmt.Errorf("%s needs release %s on all servers: %w", what, capability.LenientLogins.Release(), err)
-	}
-	return nil
 }
 
 // prepareMethod validates m and, if the method already exists, fills in its stored type and name.
@@ -130,7 +115,7 @@ func (o *loginOps) deleteMethod(ctx context.Context, in *rpc.ACLDeleteRequest) (
 	}
 	out, change := new(rpc.ACLMethodDeleteReply), &fsm.ChangeLogin{DeleteMethod: in.ID}
 	if !o.IsPrimary() {
-		change.KeepGlobal = o.Store.RequireLevel(capability.KeptCopies) == nil
+		change.KeepGlobal = true
 		if m.TokenLocality == acl.GlobalTokens {
 			out.Warnings.Addf("the global tokens of auth method %s stay valid, because %s is the primary datacenter now: "+
 				`delete them there, where "consul acl token list" shows the method of each`, m.Name, o.Primary())
@@ -221,11 +206,6 @@ func (o *loginOps) prepareBinding(b *acl.BindingRule, restore bool) error {
 	if isNew := old == nil || old.Selector != b.Selector; isNew && !restore {
 		if err := b.CheckSelector(j.Sample()); err != nil {
 			return fault.With(fault.Invalid, err)
-		}
-	}
-	if m.Type == acl.MethodOIDC && b.UsesContains() {
-		if err := o.admitNovelty(`"contains" in place of "in"`); err != nil {
-			return err
 		}
 	}
 	if b.ID == "" {

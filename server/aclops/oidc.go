@@ -11,7 +11,6 @@ import (
 	"consul.internal/acl/idtoken"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/logx"
-	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"go.uber.org/zap"
@@ -51,9 +50,6 @@ func (o *loginOps) newSignOn(m *acl.AuthMethod) (s *signOn, err error) {
 func (o *loginOps) admitOIDC() error {
 	if o.InBranch() {
 		return fault.Newf(fault.Invalid, "Invalid Auth Method: %s is a branch, which offers no login of type oidc: log in at another site", o.Config.Datacenter)
-	}
-	if err := o.Store.RequireLevel(capability.SignOn); err != nil {
-		return fmt.Errorf("auth methods of type oidc need release %s on all servers: %w", capability.SignOn.Release(), err)
 	}
 	return nil
 }

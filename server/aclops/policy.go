@@ -10,7 +10,6 @@ import (
 	"consul.internal/internal/cpu"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
-	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
@@ -42,7 +41,7 @@ func (s *Ops) setPolicy(ctx context.Context, in *rpc.ACLPolicySetRequest) (*rpc.
 	return &rpc.ACLPolicyReply{Policy: s.Store.State().ACLs(nil).FindPolicy(p.ID), Warnings: warnings}, nil
 }
 
-// admitRules checks that all servers can parse the rules of p. It returns warnings for the parts of the rules that have no effect.
+// admitRules parses the rules of p. It returns warnings for the parts of the rules that have no effect.
 func (s *Ops) admitRules(ctx context.Context, p *acl.Policy) (warnings warning.List, err error) {
 	const parsing = 32 // the size that one byte of rules counts as
 	var rules *acl.Rules
@@ -52,22 +51,10 @@ func (s *Ops) admitRules(ctx context.Context, p *acl.Policy) (warnings warning.L
 	if err != nil {
 		return nil, fault.Newf(fault.Invalid, "Failed to parse ACL rules: %w", err)
 	}
-	if rules.HasZones() {
-		if err := s.RequireZoneLevel("dns_zone rules"); err != nil {
-			return nil, err
-		}
-	}
-	if rules.Lenient {
-		err = s.Store.RequireLevel(capability.LenientRules)
-	}
-	if fault.Of(err) == fault.Conflict {
-		return nil, fault.Newf(fault.Conflict, "a server may run a release before 0.3.0, which cannot parse the rules of policy %q: "+
-			"upgrade all servers first, or write the rules in lower case, without unknown keys, repeated names and trailing commas", p.Name)
-	}
 	for _, w := range append(rules.Warnings, rules.Doubtful()...) {
 		warnings.Addf("policy %q: %s", p.Name, w)
 	}
-	return warnings, err
+	return warnings, nil
 }
 
 // preparePolicy validates p, except for its rules, and assigns an ID if the policy is new.

@@ -75,7 +75,7 @@ func AskPrimary(remote rpc.Caller, primary func() string) acl.Ask {
 		ctx, cancel := rpc.WithTimeout(ctx, backend.PrimaryTimeout)
 		defer cancel()
 		out, err := rpc.Call(ctx, remote, rpc.ACLResolve, &rpc.ACLResolveRequest{
-			Target: rpc.Target{Datacenter: primary(), Token: secret}, FromRemote: true, Verbatim: true,
+			Target: rpc.Target{Datacenter: primary(), Token: secret}, FromRemote: true,
 		})
 		if err != nil {
 			return nil, err

@@ -3,21 +3,14 @@ package aclops_test
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
-	"consul.internal/server"
-	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
 	"consul.internal/test/servertest"
-	"consul.internal/test/stubs"
-	"github.com/hashicorp/raft"
-	"go.uber.org/zap"
 )
 
 func TestConfigEntryWarnings(t *testing.T) {
@@ -46,38 +39,10 @@ func TestDoubtfulRuleWarns(t *testing.T) {
 	}
 }
 
-func TestLenientRulesBesideEarlierRelease(t *testing.T) {
-	cfg := store.DefaultConfig()
-	cfg.NodeID, cfg.Bootstrap = "aaaaaaaa-1111-1111-1111-111111111111", true
-	addr, wire := raft.NewInmemTransport("127.0.0.1:8300")
-	wire.Connect(addr, wire)
-	var pool atomic.Pointer[[]store.Candidate]
-	pool.Store(new([]store.Candidate))
-	st, err := store.New(cfg, stubs.Store(cfg, store.Deps{
-		Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate { return *pool.Load() },
-	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer st.Close()
-	if err := st.Open(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := st.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	s := server.New(backend.Config{
-		Datacenter: "dc1", RPCHoldTimeout: time.Minute, ACL: backend.ACL{Enabled: true, InitialManagement: servertest.Master},
-	}, servertest.Deps(st, zap.NewNop()))
-	s.ACLs.BootstrapACL(t.Context())
-
+func TestLenientRules(t *testing.T) {
+	s := servertest.OpenPrimary(t, servertest.Master)
 	const rules = `operator = "Read" namespace "other" { acl = "write" }`
 	in := &rpc.ACLPolicySetRequest{ACLWrite: servertest.Writing(servertest.Master), Set: acl.Policy{Name: "p", Rules: rules}}
-	pool.Store(&[]store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: 3}})
-	servertest.Denied(t, s, rpc.ACLPolicySet, in, fault.Conflict, "upgrade all servers first")
-	servertest.Policy(t, s, "documented", `operator = "read"`)
-
-	pool.Store(new([]store.Candidate))
 	out := servertest.Do(t, s, rpc.ACLPolicySet, in)
 	if out.Policy.Rules != rules || !strings.Contains(fmt.Sprint(out.Warnings), `policy "p": rules:1:19: "namespace" has no effect`) {
 		t.Errorf("rules %q, warnings %q", out.Policy.Rules, out.Warnings)

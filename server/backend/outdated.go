@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,8 +9,6 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/shell"
 	"consul.internal/model/capability"
-	"consul.internal/model/configentry"
-	"consul.internal/model/dnszone"
 	"consul.internal/server/authz"
 )
 
@@ -32,33 +31,8 @@ func firstOf(names []string, total int) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
 }
 
-// RequireZoneLevel returns an error unless the servers of all datacenters support DNS zones. The what argument names the feature in
-// the error text. A server that is down is judged by its last known capability level.
-func (s *Backend) RequireZoneLevel(what string) error {
-	return s.RequireLevelOfAll(capability.Zones, what)
-}
-
-// RequireEverywhere returns an error unless the servers of all datacenters support forwarded and secondary zones.
-func (s *Backend) RequireEverywhere(t dnszone.ZoneType) error {
-	return s.RequireLevelOfAll(capability.Continuity, string(t)+" zones")
-}
-
-// AdmitNewer returns an error if e uses client networks, Everywhere or LastResortBelow while a server in any datacenter is too
-// old to store them. e may be nil.
-func (s *Backend) AdmitNewer(e *configentry.Entry) error {
-	if e.IsNetworks() {
-		return s.RequireLevelOfAll(capability.Continuity, "client networks")
-	}
-	if e.HasThreshold() {
-		return s.RequireLevelOfAll(capability.Threshold, "traffic policies with LastResortBelow")
-	}
-	if !e.Everywhere() {
-		return nil
-	}
-	return s.RequireLevelOfAll(capability.Continuity, "traffic policies with Everywhere")
-}
-
-// RequireLevelOfAll returns an error unless the servers of all datacenters except branches have at least the given level.
+// RequireLevelOfAll returns an error unless the servers of all datacenters except branches have at least the given level. The what
+// argument names the feature in the error text. A server that is down is judged by its last known level, or else by capability.Oldest.
 func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
 	release := level.Release()
 	if err := s.Store.RequireLevel(level); err != nil {
@@ -67,7 +41,7 @@ func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
 	var outdated []string
 	for _, servers := range s.TrustedDatacenters() {
 		for _, sv := range servers {
-			if max(sv.Level, sv.LastLevel) < level {
+			if cmp.Or(sv.Level, sv.LastLevel, capability.Oldest) < level {
 				outdated = append(outdated, sv.Name)
 			}
 		}
@@ -77,11 +51,11 @@ func (s *Backend) RequireLevelOfAll(level capability.Level, what string) error {
 	}
 	slices.Sort(outdated)
 	return fault.Newf(fault.Conflict, "%s need release %s on the servers of all datacenters: upgrade %s first, %s",
-		what, release, SomeOf(outdated), OrRemove(outdated[0]))
+		what, release, SomeOf(outdated), orRemove(outdated[0]))
 }
 
-// OrRemove returns the alternative to upgrading servers of other datacenters. The name in the WAN pool of one of them is the example.
-func OrRemove(server string) string {
+// orRemove returns the alternative to upgrading servers of other datacenters. The name in the WAN pool of one of them is the example.
+func orRemove(server string) string {
 	datacenter := server[strings.LastIndex(server, ".")+1:]
 	return fmt.Sprintf(`or remove those that are gone for good with "consul force-leave -wan", `+
 		`and a whole datacenter with "consul federation forget %s"`, shell.Args(datacenter))
@@ -94,11 +68,6 @@ type RemoteServer struct {
 	// LastLevel is the server's last known capability level. It comes from disk if gossip has not seen the server since startup.
 	LastLevel capability.Level
 	Failed    bool
-}
-
-// LacksPromotions reports whether the server is known to run a release that does not support promoting a new primary.
-func (sv RemoteServer) LacksPromotions() bool {
-	return sv.Level < capability.Federation && (sv.Level > 0 || !sv.Failed)
 }
 
 // RemoteDatacenters returns the servers of the other datacenters, by datacenter.

@@ -14,6 +14,8 @@ import (
 	"consul.internal/server"
 	"consul.internal/server/backend"
 	"consul.internal/store"
+	"consul.internal/store/fsm"
+	"consul.internal/test/harness"
 	"consul.internal/test/servertest"
 )
 
@@ -30,32 +32,32 @@ func routing(st *store.Store) string {
 	return fmt.Sprint(configentry.RoutingOf(st.State().ConfigEntries().Set().Get, "web"))
 }
 
+// storeWaiting stores the entries without Active, as the data of release 0.2.0 has them.
+func storeWaiting(t *testing.T, st *store.Store) {
+	for _, text := range []string{httpForAll, webSplitter, webBalancer} {
+		e := servertest.Entry(t, text)
+		harness.Must(t, e.Prepare())
+		harness.Good(store.ChangeConfig(t.Context(), st, &fsm.ChangeConfig{Put: e}))(t)
+	}
+}
+
+func writeAll(t *testing.T, s rpc.Caller) {
+	for _, text := range []string{httpForAll, webSplitter, webBalancer} {
+		servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
+	}
+}
+
 func TestEntriesActOnceWrittenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := backend.Config{Datacenter: "dc1", ConfigEntries: []*configentry.Entry{servertest.Entry(t, webBalancer)}}
-		s, st, upgrade := servertest.BesideOldServer(t, cfg, server.Deps{})
-		tcp := &rpc.ConfigApplyRequest{Put: servertest.Entry(t, strings.Replace(webSplitter, "web", "db", 1))}
-		if _, err := rpc.Call(t.Context(), s, rpc.ConfigApply, tcp); err == nil {
-			t.Error("a splitter for TCP is taken beside a server that refuses it")
-		}
-		writeAll := func(waits bool) {
-			for _, text := range []string{httpForAll, webSplitter, webBalancer} {
-				e := servertest.Entry(t, text)
-				e.Active = waits // the client has no say
-				warnings := fmt.Sprint(servertest.Do(t, s, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: e}).Warnings)
-				if strings.Contains(warnings, "write it again") != waits {
-					t.Errorf("applying %s warned %s, want advice to write it again: %t", text, warnings, waits)
-				}
-			}
-		}
-		writeAll(true)
-		upgrade()
+		s, st := servertest.OpenConfigured(t, cfg, server.Deps{})
+		storeWaiting(t, st)
 		s.Entries.BootstrapConfig(t.Context())
-		if got := routing(st); got != noRouting || st.State().HasPolicies() {
+		if got := routing(st); got != noRouting {
 			t.Errorf("the upgrade has started %s", got)
 		}
-		writeAll(false)
-		if got := routing(st); got != allRouting || !st.State().HasPolicies() {
+		writeAll(t, s)
+		if got := routing(st); got != allRouting {
 			t.Errorf("after the same entries were written again: %s", got)
 		}
 	})
@@ -70,7 +72,10 @@ type oldRelay struct {
 func (r *oldRelay) Call(ctx context.Context, method string, in, out any) error {
 	list, ok := in.(*rpc.ConfigListRequest)
 	if !ok || !r.on.Load() {
-		return r.Caller.Call(ctx, method, in, out)
+		if err := r.Caller.Call(ctx, method, in, out); !ok || !r.on.Load() {
+			return err
+		}
+		*out.(*rpc.ConfigEntriesReply) = rpc.ConfigEntriesReply{} // the relay was replaced during a blocking query
 	}
 	old := &rpc.ConfigListRequest{ReadOptions: list.ReadOptions}
 	old.DataID = ""
@@ -85,11 +90,9 @@ func (r *oldRelay) Call(ctx context.Context, method string, in, out any) error {
 
 func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, _, upgradePrimary := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
+		primary, _ := servertest.Open(t, true, time.Second)
 		relay := &oldRelay{Caller: primary}
-		s, st, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: relay})
-		upgradePrimary()
-		upgrade()
+		s, st := servertest.OpenConfigured(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: relay})
 		servertest.Background(t, s.Replicator.Replicate)
 		has := func(want int, written ...string) {
 			t.Helper()
@@ -116,32 +119,18 @@ func TestReplicationThroughAnOldServerLosesNothing(t *testing.T) {
 
 func TestReplicationKeepsEntriesWaitingOrActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		primary, _, upgradePrimary := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
-		writeAll := func() {
-			for _, text := range []string{httpForAll, webSplitter, webBalancer} {
-				servertest.Do(t, primary, rpc.ConfigApply, &rpc.ConfigApplyRequest{Put: servertest.Entry(t, text)})
-			}
-		}
-		secondary := func(dc string) (*store.Store, func()) {
-			s, st, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: dc, PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
-			servertest.Background(t, s.Replicator.Replicate)
-			return st, upgrade
-		}
-		early, upgradeEarly := secondary("dc2")
-		late, upgradeLate := secondary("dc3")
-		expect := func(when, ofEarly, ofLate string) {
+		primary, original := servertest.Open(t, true, time.Second)
+		s, st := servertest.OpenConfigured(t, backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}, server.Deps{Remote: primary})
+		servertest.Background(t, s.Replicator.Replicate)
+		expect := func(when, want string) {
 			time.Sleep(31 * time.Second) // a refused copy is retried after up to 30 s
-			if routing(early) != ofEarly || routing(late) != ofLate || len(stored(early))+len(stored(late)) != 6 {
-				t.Errorf("%s: %s in %s, and %s in %s", when, routing(early), stored(early), routing(late), stored(late))
+			if routing(st) != want || len(stored(st)) != 3 {
+				t.Errorf("%s: %s in %s, want %s", when, routing(st), stored(st), want)
 			}
 		}
-		upgradeEarly()
-		writeAll()
-		upgradePrimary()
-		expect("stored earlier", noRouting, noRouting)
-		writeAll()
-		expect("written again", allRouting, noRouting)
-		upgradeLate()
-		expect("all upgraded", allRouting, allRouting)
+		storeWaiting(t, original)
+		expect("stored earlier", noRouting)
+		writeAll(t, primary)
+		expect("written again", allRouting)
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"consul.internal/internal/filter"
 	"consul.internal/internal/version"
 	"consul.internal/internal/warning"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
@@ -29,7 +28,7 @@ import (
 func (s *Ops) apply(ctx context.Context, in *rpc.ConfigApplyRequest) (*rpc.ConfigApplyReply, error) {
 	in = in.Unguarded()
 	if !s.IsPrimary() {
-		return backend.Forward(ctx, s.Backend, rpc.ConfigApply, in.Guarded())
+		return backend.Forward(ctx, s.Backend, rpc.ConfigApply, in)
 	}
 	if err := s.CheckDatacenter(in.Target); err != nil {
 		return nil, err
@@ -99,11 +98,12 @@ func (s *Ops) change(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyRe
 	}
 	out := new(rpc.ConfigApplyReply)
 	return out, s.Write(ctx, func(ctx context.Context) (_ uint64, err error) {
-		change.Put = s.activated(in.Put)
+		change.Put = activated(in.Put)
 		out.Done, err = store.ChangeConfig(ctx, s.Store, change)
 		switch {
 		case out.Done && in.Put != nil:
-			out.Warnings = slices.Concat(intention.TrialWarnings(replaced, in.Put, time.Now()), nesting, s.warnings(v, change.Put))
+			out.Warnings = slices.Concat(intention.TrialWarnings(replaced, in.Put, time.Now()), nesting,
+				change.Put.WarningsIn(s.surroundings(v)))
 		case out.Done:
 			out.Warnings = slices.Concat(intention.TrialWarnings(replaced, nil, time.Now()), nesting,
 				configentry.DeletionWarnings(s.surroundings(v), kind, name))
@@ -119,19 +119,18 @@ func (s *Ops) admit(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyReq
 	if err := configentry.Admit(s.Store.State().ConfigEntries().Set(), kind, name, in.Put); err != nil {
 		return nil, nil, cmp.Or(s.VerifyLeader(ctx), err) // a follower's entries may be outdated
 	}
-	nesting, err := configentry.AdmitNesting(s.Store.State().ConfigEntries().Set(), kind, name, s.activated(in.Put), v.QuotesService)
+	nesting, err := configentry.AdmitNesting(s.Store.State().ConfigEntries().Set(), kind, name, activated(in.Put), v.QuotesService)
 	if err != nil && !in.Restore {
 		return nil, nil, cmp.Or(s.VerifyLeader(ctx), err)
 	}
 	if err := intention.AdmitTrial(in.Put, time.Now()); err != nil {
 		return nil, nil, err
 	}
-	if err := s.AdmitNewer(in.Put); err != nil {
-		return nil, nil, cmp.Or(s.VerifyLeader(ctx), err)
-	}
 	_, replaced := s.Store.State().ConfigEntries().Get(nil, kind, name)
-	if err := s.admitFilters(in, replaced); err != nil {
-		return nil, nil, cmp.Or(s.VerifyLeader(ctx), err)
+	if in.CheckFilters {
+		if err := in.Put.CheckNewFilters(replaced); err != nil {
+			return nil, nil, cmp.Or(s.VerifyLeader(ctx), err)
+		}
 	}
 	if in.Put != nil && replaced == nil && !in.Restore {
 		if err := s.CheckRoom(ctx, "config entries", s.Store.State().ConfigEntries().Count()); err != nil {
@@ -139,19 +138,6 @@ func (s *Ops) admit(ctx context.Context, v *authz.Filter, in *rpc.ConfigApplyReq
 		}
 	}
 	return replaced, nesting, nil
-}
-
-// admitFilters checks the filters of subsets that the replaced entry lacks.
-func (s *Ops) admitFilters(in *rpc.ConfigApplyRequest, replaced *configentry.Entry) error {
-	if in.CheckFilters {
-		if err := in.Put.CheckNewFilters(replaced); err != nil {
-			return err
-		}
-	}
-	if in.Put.HasFilterTooNewFor07(replaced) {
-		return s.RequireLevelOfAll(capability.KeptCopies, "subsets with PeerName, Partition or a long or deeply nested Filter")
-	}
-	return nil
 }
 
 func (s *Ops) surroundings(v *authz.Filter) configentry.Surroundings {
@@ -164,16 +150,6 @@ func (s *Ops) surroundings(v *authz.Filter) configentry.Surroundings {
 		},
 		Hidden: func(service string) bool { return service != catalog.AllServices && !v.QuotesService(service) },
 	}
-}
-
-// warnings returns warnings about settings that have no effect in e, which was just written.
-func (s *Ops) warnings(v *authz.Filter, e *configentry.Entry) warning.List {
-	list := e.WarningsIn(s.surroundings(v))
-	if e.Waits() {
-		list.Addf("%s %.100q does not yet split, place or balance connections: write it again when all servers run release 0.3.0",
-			e.Kind, e.Name)
-	}
-	return list
 }
 
 func (s *Ops) get(ctx context.Context, in *rpc.ConfigGetRequest) (*rpc.ConfigEntriesReply, error) {
@@ -226,12 +202,12 @@ func (s *Ops) list(ctx context.Context, in *rpc.ConfigListRequest) (*rpc.ConfigE
 	return out, err
 }
 
-// activated returns a copy of e. The copy is marked Active if e has mesh routing settings and all servers support that flag.
-func (s *Ops) activated(e *configentry.Entry) *configentry.Entry {
+// activated returns a copy of e. The copy is marked Active if e has mesh routing settings.
+func activated(e *configentry.Entry) *configentry.Entry {
 	if e == nil {
 		return nil
 	}
 	out := *e
-	out.Active = e.Routes() && s.Store.CanWritePolicies() == nil
+	out.Active = e.Routes()
 	return &out
 }

@@ -40,7 +40,7 @@ func (s *Ops) Preview(ctx context.Context, by rpc.Target, now *answers.Resolver,
 	e, err := now.Compare(ctx, scope, func(tx *state.Txn) (err error) {
 		w, done, around := state.ConfigWriter{Txn: tx}, false, s.surroundings(v)
 		around.Entries = w.Set()
-		if put := s.activated(in.Put); put != nil {
+		if put := activated(in.Put); put != nil {
 			done, err = w.Put(put, in.CAS, false)
 			warnings = append(warnings, put.WarningsIn(around)...)
 		} else {

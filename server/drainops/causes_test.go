@@ -3,7 +3,6 @@ package drainops_test
 import (
 	"cmp"
 	"context"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,10 +10,8 @@ import (
 	"consul.internal/gossip"
 	"consul.internal/internal/fault"
 	"consul.internal/model/arrival"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/inquiry"
-	"consul.internal/model/lookups"
 	"consul.internal/model/roster"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -26,12 +23,12 @@ import (
 type surroundings struct {
 	servertest.NoDatacenters
 	status   gossip.Status // of c; the default is alive
-	build    string        // of c
 	silent   bool          // c has no connection
 	refusal  inquiry.Cause // what the connection of c gives instead of an answer
 	answer   inquiry.Cause // why c does not confirm
 	remote   error         // the reply of dc2; without one, dc2 is unknown
 	lagging  bool          // dc2 answers, but its server does not confirm
+	old      bool          // the lagging dc2 runs an unsupported release
 	departed bool          // gossip lists the server of dc2 as left
 	partial  bool
 	branch   string
@@ -49,7 +46,7 @@ func (s surroundings) Roster() roster.List {
 func (s surroundings) Call(_ context.Context, _ string, _, out any) error {
 	if reply, isInquiry := out.(*rpc.InquiryReply); isInquiry && s.lagging {
 		*reply = rpc.InquiryReply{
-			Exact: true, Members: 1, Servers: []string{"t"}, Roster: []string{"t"}, Gaps: inquiry.Gaps{"t": inquiry.Late},
+			Exact: !s.old, Members: 1, Servers: []string{"t"}, Roster: []string{"t"}, Gaps: inquiry.Gaps{"t": inquiry.Late},
 			Tally: rpc.Tally{Arrival: make([]arrival.Tally, 1)},
 		}
 	}
@@ -59,7 +56,7 @@ func (s surroundings) Call(_ context.Context, _ string, _, out any) error {
 func (s surroundings) members(wan bool) []catalog.Member {
 	switch {
 	case !wan:
-		tags := map[string]string{"build": cmp.Or(s.build, "1.21.0+0.8.0")}
+		tags := map[string]string{"build": "1.21.0+0.8.0"}
 		return []catalog.Member{{Name: "c", Status: int(cmp.Or(s.status, gossip.StatusAlive)), Tags: tags}}
 	case s.departed:
 		return []catalog.Member{{Name: "s.dc2", Status: int(gossip.StatusLeft), Tags: map[string]string{"dc": "dc2"}}}
@@ -100,8 +97,7 @@ func TestCausesOfGaps(t *testing.T) {
 		inquiry.Starting:      {surroundings{refusal: inquiry.Starting}, degraded},
 		inquiry.NoRight:       {surroundings{refusal: inquiry.NoRight}, degraded},
 		inquiry.Failed:        {surroundings{silent: true, status: gossip.StatusFailed}, unknown},
-		inquiry.OldAgent:      {surroundings{silent: true, build: "1.21.0+0.6.0"}, unknown},
-		inquiry.OldServer:     {surroundings{refusal: inquiry.OldServer}, unknown},
+		inquiry.OldAgent:      {surroundings{refusal: inquiry.OldAgent}, unknown},
 		inquiry.Vanished:      {surroundings{terms: missing}, unknown},
 		inquiry.Replaced:      {surroundings{terms: namesake}, unknown},
 		inquiry.Silent:        {surroundings{remote: fault.NoRoute}, unknown},
@@ -148,22 +144,10 @@ func TestIgnoredBranchWithLaggingServer(t *testing.T) {
 	})
 }
 
-func TestNoteWhileRemovedServersAreForgotten(t *testing.T) {
+func TestUnsupportedDatacenterIsAGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sv, _, upgrade := servertest.BesideServerOf(t, capability.SignOn, backend.Config{Node: "s", Datacenter: "dc1"}, server.Deps{
-			FindMoves: func(context.Context, *arrival.Change) arrival.Moves { return arrival.Moves{} },
-		})
-		servertest.PlaceInZones(t, sv, "web", "a", "b")
-		d := servertest.Do(t, sv, rpc.DrainStart, &rpc.DrainRequest{Order: catalog.DrainOrder{Zone: "b", For: time.Hour}}).Drain
-		for _, want := range []bool{true, false} {
-			waited := servertest.Do(t, sv, rpc.DrainArrival, &rpc.DrainArrivalRequest{ID: d.ID})
-			asked := servertest.Do(t, sv, rpc.LookupsReport, &rpc.LookupsRequest{Request: lookups.Request{Names: []string{"web"}, Since: time.Hour}})
-			for _, notes := range [][]string{waited.Notes, asked.Notes} {
-				if slices.Contains(notes, inquiry.ForgetsRemovedNote("dc1")) != want {
-					t.Errorf("got the notes %q, want the one about removed servers: %t", notes, want)
-				}
-			}
-			upgrade()
+		if r := (surroundings{lagging: true, old: true}).wait(t); len(r.Gaps) != 1 || r.Gaps[0].Cause != inquiry.OldDatacenter {
+			t.Errorf("got %+v, want one gap with the cause %s", r, inquiry.OldDatacenter)
 		}
 	})
 }

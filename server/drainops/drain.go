@@ -9,7 +9,6 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/sleep"
 	"consul.internal/internal/warning"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -38,17 +37,10 @@ func (s *Ops) admit(ctx context.Context, in *rpc.DrainRequest) (*catalog.Drain, 
 	if err := in.Order.Validate(); err != nil {
 		return nil, err
 	}
-	d, level := in.Order.At(time.Now()), capability.Steering
-	if d.Node() != "" {
-		level = capability.Continuity
-	}
-	if err := s.Store.RequireLevel(level); err != nil {
-		return nil, err
-	}
 	if _, all := s.Store.State().Drains(nil); len(all) >= catalog.MaxDrains {
 		return nil, catalog.TooManyDrains()
 	}
-	return d, nil
+	return in.Order.At(time.Now()), nil
 }
 
 func (s *Ops) start(ctx context.Context, in *rpc.DrainRequest) (*rpc.DrainReply, error) {

@@ -11,11 +11,9 @@ import (
 	"time"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
 	"consul.internal/server"
-	"consul.internal/server/backend"
 	"consul.internal/test/servertest"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -117,17 +115,9 @@ func TestDrainRefusalsAndWarnings(t *testing.T) {
 	servertest.Denied(t, s, rpc.DrainPreview, servertest.DrainOfZone(""), fault.Conflict, "which is the limit")
 }
 
-func TestDrainWaitsForUpgrade(t *testing.T) {
-	s, _, upgrade := servertest.BesideOldServer(t, backend.Config{Datacenter: "dc1"}, server.Deps{})
-	servertest.Denied(t, s, rpc.DrainPreview, servertest.DrainOfZone(""), fault.Conflict, "upgrade all servers first")
-	servertest.Denied(t, s, rpc.DrainStart, servertest.DrainOfZone(""), fault.Conflict, "upgrade all servers first")
-	upgrade()
-	servertest.Do(t, s, rpc.DrainStart, servertest.DrainOfZone(""))
-}
-
-func TestDrainBesideOldServerWarns(t *testing.T) {
+func TestDrainWarnsOfVanishingNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, _, upgrade := servertest.BesideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc1"}, server.Deps{})
+		s, _ := servertest.Open(t, true, time.Second)
 		servertest.PlaceInZones(t, s, "web", "b")
 		wantWarning := func(fields, want string) {
 			t.Helper()
@@ -136,9 +126,6 @@ func TestDrainBesideOldServerWarns(t *testing.T) {
 				t.Errorf("with %s: %s, want %s", fields, got, want)
 			}
 		}
-		wantWarning(`"Failover":["dc2"]`, "will vanish at once")
-		wantWarning(`"Failover":["dc2"]`, "start the drain again after the upgrade")
-		upgrade()
 		wantWarning(`"Failover":["dc2"]`, "will vanish when the drain ends")
 		wantWarning(`"Failover":["dc2"],"Everywhere":true`, "[]")
 	})

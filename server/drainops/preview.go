@@ -13,7 +13,6 @@ import (
 	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/model/definition"
@@ -102,14 +101,7 @@ func (s *Ops) warnOfVanishing(to *warning.List, effects []catalog.DrainEffect) {
 		onlyDefault := p != nil && p.DefaultFailover && !p.Own && !p.Everywhere
 		return e.Keeps == 0 && onlyDefault && (resolver == nil || !resolver.AffectsDNS())
 	}
-	switch {
-	case !slices.ContainsFunc(effects, vanishes):
-	case s.Store.RequireLevel(capability.Continuity) != nil:
-		to.Addf("drain: the names of services whose agents are stopped will vanish at once, "+
-			"because a server of %s runs an earlier release; "+
-			"upgrade it and start the drain again after the upgrade, before you stop agents, "+
-			"or give these services a traffic-policy of their own", s.Config.Datacenter)
-	default:
+	if slices.ContainsFunc(effects, vanishes) {
 		to.Addf("drain: the names of services whose agents are stopped will vanish when the drain ends; " +
 			`to keep them, set Everywhere = true in the traffic-policy "*"`)
 	}

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"consul.internal/model/arrival"
@@ -98,8 +97,6 @@ func (w *wait) inherit(missing []arrival.Missing) {
 type site struct {
 	cause   inquiry.Cause               // why the datacenter has not answered in the last round
 	listed  bool                        // it has answered in this stage, so the fields below are valid
-	counted bool                        // it runs release 0.7.0, which does not say who has answered
-	forgets bool                        // see rpc.InquiryReply.ForgetsRemoved
 	roles   map[string]inquiry.Enrolled // of the gaps
 	members int
 	servers map[string]bool
@@ -205,10 +202,8 @@ func (w *wait) recordReply(dc string, s *site, reply *rpc.InquiryReply, place in
 	if !s.listed {
 		s.list(reply, w.expected[dc])
 	}
-	if reply.Exact {
-		w.addVanished(&gaps, dc, reply)
-	}
-	s.forgets, s.roles = s.forgets || reply.ForgetsRemoved, reply.Enrolled
+	w.addVanished(&gaps, dc, reply)
+	s.roles = reply.Enrolled
 	if s.record(gaps, w.waiver.clientsOf(dc)) {
 		w.expires = time.Now().Add(max(time.Until(w.expires), w.ttl, tally.TTL))
 	}
@@ -236,12 +231,9 @@ func (w *wait) addVanished(gaps *inquiry.Gaps, dc string, reply *rpc.InquiryRepl
 
 // list takes the members from the first reply of a stage, and adds them to expected.
 func (s *site) list(reply *rpc.InquiryReply, expected map[string]expectedAgent) {
-	s.counted, s.members, s.servers = !reply.Exact, reply.Members, map[string]bool{}
+	s.members, s.servers = reply.Members, map[string]bool{}
 	for _, node := range reply.Servers {
 		s.servers[node] = true
-	}
-	if s.counted {
-		return
 	}
 	for _, node := range slices.Concat(reply.Roster, reply.Answered) {
 		a, met := expected[node]
@@ -296,7 +288,6 @@ func (w *wait) report(namer func(datacenter string) func(node string) bool) *arr
 		r.Agents += len(w.expected[dc])
 		r.Ignored = append(r.Ignored, arrival.Gap{Datacenter: dc, Cause: cause})
 	}
-	var counted []string
 	for dc, s := range w.sites {
 		r.Agents, r.Confirmed = r.Agents+s.members, r.Confirmed+s.members-len(s.gaps)-len(s.ignored)
 		if s.cause != "" {
@@ -305,18 +296,8 @@ func (w *wait) report(namer func(datacenter string) func(node string) bool) *arr
 		mayName := namer(dc)
 		r.Gaps = append(r.Gaps, s.describe(s.gaps, dc, w.expected[dc], mayName)...)
 		r.Ignored = append(r.Ignored, s.describe(s.ignored, dc, w.expected[dc], mayName)...)
-		if s.counted {
-			counted = append(counted, dc)
-		}
-		if s.forgets {
-			r.Notes = append(r.Notes, inquiry.ForgetsRemovedNote(dc))
-		}
 	}
-	slices.Sort(r.Notes)
 	r.Notes = append(r.Notes, w.unmatched(namer).UnmatchedNotes()...)
-	if slices.Sort(counted); len(counted) > 0 {
-		r.Notes = append(r.Notes, "an agent that vanishes counts as confirmed where the leader runs release 0.7.0: "+strings.Join(counted, ", "))
-	}
 	if slices.ContainsFunc(r.Gaps, w.waiver.refuses) {
 		r.Notes = append(r.Notes, "-ignore applies only to client agents and branches, because a lagging server could undo confirmations")
 	}

@@ -24,6 +24,8 @@ func TestClientsConfirmAgainAfterTheServers(t *testing.T) {
 			t.Fatalf("the round asks %v, want %s; the wait is done: %t", asks, round.asks, w.isDone())
 		}
 		reply := &rpc.InquiryReply{Members: len(asks), Servers: []string{"s"}, Tally: rpc.Tally{Arrival: make([]arrival.Tally, 1)}}
+		reply.Exact, reply.Roster = true, []string{"s", "a", "b"}
+		reply.Answered = slices.DeleteFunc(asks, func(node string) bool { return strings.Contains(round.silent, node) })
 		for node := range strings.FieldsSeq(round.silent) {
 			reply.Gaps.Add(node, inquiry.Late)
 		}

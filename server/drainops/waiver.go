@@ -39,7 +39,7 @@ func (w *wait) unmatched(namer func(datacenter string) func(node string) bool) i
 			break
 		}
 		nodes, mayName := slices.Collect(maps.Keys(agents)), namer(dc)
-		if s := w.sites[dc]; s != nil { // release 0.7.0 names only its gaps
+		if s := w.sites[dc]; s != nil { // a gap need not be expected
 			nodes = slices.AppendSeq(slices.AppendSeq(nodes, maps.Keys(s.gaps)), maps.Keys(s.ignored))
 		}
 		for _, node := range nodes {

@@ -68,7 +68,7 @@ func (s *Ops) admit(ctx context.Context, in *rpc.AdmitRequest) (*rpc.AdmitReply,
 	if m.Site == id.Self.Site {
 		out.Primary = s.ConfiguredPrimary() // a promotion applies only to servers whose files name a primary that it overrides
 	}
-	out.Secrets, err = s.createTokens(ctx, id, m, secrets, in.Fetches)
+	out.Secrets, err = s.createTokens(ctx, id, m, secrets)
 	return out, err
 }
 

@@ -57,9 +57,9 @@ func (s *Ops) pass(ctx context.Context, keys *rotation) (busy bool, _ error) {
 	next, rotating := s.rotate(ctx, id, keys)
 	next.Servers = id.Ledger.RevokingFormer(id.Self.Site, time.Now()).Servers
 	err = errors.Join(s.deleteRevokedTokens(ctx), s.createPolicies(ctx, id), s.commit(ctx, next), s.deleteEnded(ctx))
-	waiting, replaced := s.replaceSecrets(ctx, id)
+	replaced := s.replaceSecrets(ctx, id)
 	s.end()
-	return s.removeRevoked(ctx, id) || rotating || waiting, errors.Join(err, replaced)
+	return s.removeRevoked(ctx, id) || rotating, errors.Join(err, replaced)
 }
 
 // removeRevoked takes revoked machines and sites out of the pools. It reports whether any remain. They cannot be removed before

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -249,15 +248,9 @@ func (s *Ops) replaceRoot(ctx context.Context, in *rpc.ReplaceRootRequest) (*rpc
 		return out, nil
 	}
 	id = s.keeper.State()
-	if old := s.findOldAgents(id).running; len(old) > 0 {
-		out.Warnings = append(out.Warnings,
-			"agents of release 0.4.0 keep their tokens until they are upgraded, and so do all machines in the datacenter of such a server: "+
-				backend.SomeOf(slices.Sorted(maps.Keys(old))))
-	}
 	if n := len(s.invitations()); n > 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf(`%s has open invitations (%d), which a thief of the former root can intercept: `+
 			`cancel them with "consul invite cancel"`, s.Config.Datacenter, n))
 	}
-	_, err = s.replaceSecrets(ctx, id)
-	return out, err
+	return out, s.replaceSecrets(ctx, id)
 }

@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/agent/identity"
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
@@ -23,10 +22,6 @@ import (
 func (s *Ops) revokeClients(ctx context.Context, in *rpc.RevokeRequest) (*rpc.RevokeReply, error) {
 	if in.Node != "" || in.Site != "" {
 		return nil, fault.Newf(fault.Invalid, "specify only one of Node, Site and KeepInvitationOf")
-	}
-	if err := s.Store.RequireLevel(capability.KeptInvitations); err != nil {
-		return nil, fmt.Errorf("nothing was revoked, because -keep-invitation needs release %s on all servers of %s: %w",
-			capability.KeptInvitations.Release(), s.Config.Datacenter, err)
 	}
 	id, err := s.begin(ctx)
 	if err != nil {

@@ -7,9 +7,6 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/identity"
-	"consul.internal/gossip"
-	"consul.internal/internal/version"
-	"consul.internal/model/catalog"
 	"consul.internal/model/trust"
 	"consul.internal/store/fsm"
 )
@@ -44,39 +41,6 @@ func (s *Ops) writes(id *identity.State, m *trust.Machine, t *acl.Token) bool {
 	return s.IsPrimary()
 }
 
-// oldAgents are the members of the pools that run release 0.4.0, and so can use only derived secrets.
-type oldAgents struct {
-	running map[string]bool // by folded "node.datacenter"; a server counts while it is failed too
-	server  bool            // one of them is a server of this datacenter, and so could not hand out new secrets
-}
-
-func memberKey(name, datacenter string) string { return catalog.Fold(name + "." + datacenter) }
-
-func (s *Ops) findOldAgents(id *identity.State) oldAgents {
-	old := oldAgents{running: map[string]bool{}}
-	for _, m := range s.pools.Members(false) {
-		status, server := gossip.Status(m.Status), m.Tags["role"] == gossip.RoleServer
-		switch {
-		case !version.IsRelease4(m.Tags["build"]), status == gossip.StatusLeft:
-		case server && id.Ledger.TrustsServer(id.Self.Site, m.Name):
-			old.running[memberKey(m.Name, s.Config.Datacenter)], old.server = true, true
-		case !server && status == gossip.StatusAlive:
-			old.running[memberKey(m.Name, s.Config.Datacenter)] = true
-		}
-	}
-	for _, m := range s.pools.Members(true) {
-		if version.IsRelease4(m.Tags["build"]) && gossip.Status(m.Status) != gossip.StatusLeft {
-			old.running[catalog.Fold(m.Name)] = true
-		}
-	}
-	return old
-}
-
-// keep reports whether a token of m must keep its derived secret.
-func (o oldAgents) keep(m *trust.Machine, t *acl.Token) bool {
-	return o.running[memberKey(m.Name, m.Site.Datacenter)] || (t.Local && o.server)
-}
-
 // outdatedTokens returns the tokens of m in this server's state whose secrets are older than the last root that replaces them.
 func (s *Ops) outdatedTokens(id *identity.State, m *trust.Machine) (tokens []*acl.Token) {
 	if id.TokenGeneration == 0 || (m.Site != id.Self.Site && !m.HoldsRoot()) || id.Ledger.IsRevoked(m) {
@@ -105,21 +69,15 @@ func (s *Ops) OldTokens() (names []string) {
 	return names
 }
 
-// replaceSecrets assigns random secrets to this datacenter's outdated tokens. It reports whether any tokens must wait for an
-// upgrade. The caller holds the lock.
-func (s *Ops) replaceSecrets(ctx context.Context, id *identity.State) (waiting bool, _ error) {
+// replaceSecrets assigns random secrets to this datacenter's outdated tokens. The caller holds the lock.
+func (s *Ops) replaceSecrets(ctx context.Context, id *identity.State) error {
 	if id.TokenGeneration == 0 {
-		return false, nil
+		return nil
 	}
-	old := s.findOldAgents(id)
 	var due []*acl.Token
 	for m := range id.Ledger.Machines() {
 		for _, t := range s.outdatedTokens(id, m) {
-			switch {
-			case !s.writes(id, m, t):
-			case old.keep(m, t):
-				waiting = true
-			default:
+			if s.writes(id, m, t) {
 				due = append(due, t)
 			}
 		}
@@ -133,10 +91,10 @@ func (s *Ops) replaceSecrets(ctx context.Context, id *identity.State) (waiting b
 			}
 		}
 		if err := s.ApplyACLs(ctx, c); err != nil {
-			return waiting, err
+			return err
 		}
 	}
-	return waiting, nil
+	return nil
 }
 
 func withSecret(t *acl.Token, secret string) *acl.Token {

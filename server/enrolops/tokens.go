@@ -68,10 +68,8 @@ func tokensOf(m *trust.Machine, secrets trust.Tokens) []*acl.Token {
 }
 
 // createTokens creates the machine's missing tokens that belong in this datacenter, and returns the secrets of all its tokens
-// that belong here. It never overwrites the rights that an administrator has given. A machine that fetches no secrets gets its
-// derived secrets back.
-func (s *Ops) createTokens(ctx context.Context, id *identity.State, m *trust.Machine, derived trust.Tokens,
-	fetches bool) (trust.Tokens, error) {
+// that belong here. It never overwrites the rights that an administrator has given.
+func (s *Ops) createTokens(ctx context.Context, id *identity.State, m *trust.Machine, derived trust.Tokens) (trust.Tokens, error) {
 	now, c := s.Store.State().ACLs(nil), &fsm.ChangeACL{Copied: true}
 	secrets := map[string]string{} // by accessor ID
 	for _, t := range tokensOf(m, derived) {
@@ -80,12 +78,10 @@ func (s *Ops) createTokens(ctx context.Context, id *identity.State, m *trust.Mac
 		}
 		switch stored := now.Token(t.AccessorID); {
 		case stored == nil:
-			if fetches && id.TokenGeneration > 0 && !(t.Local && s.findOldAgents(id).server) {
+			if id.TokenGeneration > 0 {
 				t = withSecret(t, trust.NewTokenSecret(t.AccessorID, id.TokenGeneration))
 			}
 			c.Tokens = append(c.Tokens, t)
-		case !fetches && stored.SecretID != t.SecretID:
-			c.Tokens = append(c.Tokens, withSecret(stored, t.SecretID))
 		default:
 			t = stored
 		}

@@ -34,9 +34,6 @@ func (s *Ops) list(ctx context.Context, in *rpc.RevisionListRequest) (*rpc.Revis
 	if err != nil {
 		return nil, err
 	}
-	if !s.Store.KeepsHistory() {
-		out.Warnings.Addf("datacenter %s keeps no history until all its servers run release 0.4.0", s.Config.Datacenter)
-	}
 	all, datacenter := journal.All(), ""
 	if in.ForSecondary {
 		all, datacenter = slices.DeleteFunc(all, func(r *history.Revision) bool { return r.Local }), s.Config.Datacenter

@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
@@ -88,9 +87,6 @@ func (s *Ops) zoneToRepair(v *authz.Filter, in *rpc.UndoRecordsRequest) (*dnszon
 		if err := v.Need(acl.ACL, "", acl.Read); err != nil {
 			return nil, fmt.Errorf("%w; only a token with that right may choose the changes of another author", err)
 		}
-	}
-	if err := s.Store.RequireLevel(capability.Continuity); err != nil {
-		return nil, err
 	}
 	_, z := s.Store.State().Zone(nil, in.Zone)
 	if z == nil {

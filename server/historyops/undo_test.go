@@ -12,15 +12,12 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/configentry"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/history"
 	"consul.internal/model/intention"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
-	"consul.internal/server"
-	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
 	"consul.internal/test/servertest"
@@ -268,20 +265,6 @@ func TestWriteOvertakesUndo(t *testing.T) {
 		_, err := store.ChangeConfig(ctx, s.St, &fsm.ChangeConfig{Kind: "service-defaults", Name: "web"})
 		if !errors.Is(err, store.ErrChangedSince) || errors.Is(err, store.ErrDryRun) {
 			t.Errorf("got %v", err)
-		}
-	})
-}
-
-func TestHistoryBeginsAfterUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		srv, st, upgrade := servertest.BesideServerOf(t, capability.Zones, backend.Config{Datacenter: "dc1"}, server.Deps{})
-		s := site{servertest.Site{Server: srv, St: st}, t}
-		for want := range 2 {
-			s.entry(fmt.Sprintf(`{"Kind":"service-defaults","Name":"web%d"}`, want))
-			if out := servertest.Do(t, s, rpc.RevisionList, new(rpc.RevisionListRequest)); len(out.Entries) != want || len(out.Warnings) != 1-want {
-				t.Errorf("got %+v, want %d changes", out, want)
-			}
-			upgrade()
 		}
 	})
 }

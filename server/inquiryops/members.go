@@ -3,16 +3,12 @@ package inquiryops
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/internal/fault"
-	"consul.internal/internal/version"
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/inquiry"
 	"consul.internal/rpc"
@@ -65,8 +61,6 @@ func (s *Ops) members() map[string]member {
 			continue
 		case status == gossip.StatusFailed:
 			m.silence = inquiry.Failed
-		case version.IsBeforeRelease7(listed.Tags["build"]):
-			m.silence = inquiry.OldAgent
 		case m.server:
 			m.silence = inquiry.Late
 		}
@@ -92,7 +86,7 @@ func (s *Ops) leftSince(t time.Time) (names []string) {
 func (s *Ops) askMembers(ctx context.Context, in *rpc.InquiryRequest) *rpc.InquiryReply {
 	members := s.members()
 	revoked, _ := s.deps.Enrolment.Revoked()
-	out := &rpc.InquiryReply{Tally: in.Question.NewTally()}
+	out := &rpc.InquiryReply{Tally: in.Question.NewTally(), Exact: true}
 	answered, reported := map[string]bool{}, inquiry.Gaps{}
 	ids := map[string][]string{}
 	for _, r := range s.askServers(ctx, &rpc.InquiryRequest{Question: in.Question, Audience: in.Audience}) {
@@ -120,7 +114,7 @@ func (s *Ops) askMembers(ctx context.Context, in *rpc.InquiryRequest) *rpc.Inqui
 		if m.server {
 			out.Servers = append(out.Servers, node)
 		}
-		if in.Exact && len(in.Audience.Nodes) == 0 && !m.left {
+		if len(in.Audience.Nodes) == 0 && !m.left {
 			out.Roster = append(out.Roster, node)
 		}
 		if !answered[node] && in.Audience.Has(node, m.server) {
@@ -128,18 +122,13 @@ func (s *Ops) askMembers(ctx context.Context, in *rpc.InquiryRequest) *rpc.Inqui
 		}
 	}
 	out.Members = len(answered) + len(out.Gaps)
-	if out.Exact = in.Exact; !out.Exact {
-		out.Gaps.ForRelease7()
-		return out
-	}
 	out.Answered = slices.Collect(maps.Keys(answered))
 	out.Enrolled = s.deps.Enrolment.RolesOf(out.Gaps)
-	out.ForgetsRemoved = s.Store.RequireLevel(capability.RemovedServers) != nil
 	identify(out, members, ids)
 	return out
 }
 
-// identify fills out.Agents and out.Namesakes. ids has the node IDs behind the answers, except those that servers of 0.7.0 have passed on.
+// identify fills out.Agents and out.Namesakes. ids has the node IDs behind the answers.
 func identify(out *rpc.InquiryReply, members map[string]member, ids map[string][]string) {
 	out.Agents, out.Namesakes = map[string]inquiry.Agent{}, map[string][]inquiry.Agent{}
 	for _, node := range out.Roster {
@@ -175,29 +164,14 @@ func (s *Ops) askServers(ctx context.Context, in *rpc.InquiryRequest) []*rpc.Ser
 	for i, server := range servers {
 		wg.Go(func() {
 			var err error
-			if replies[i], err = rpc.Call(ctx, server, rpc.InquireServer, in); errors.Is(err, fault.NotFound) {
-				replies[i] = clientsOfOldServer(ctx, server, in.Question)
-			} else if err != nil && causeOf(err) != inquiry.Silent && s.errorLog.Allow(s.Config.Datacenter, errorLogPause) {
+			replies[i], err = rpc.Call(ctx, server, rpc.InquireServer, in)
+			if err != nil && causeOf(err) != inquiry.Silent && s.errorLog.Allow(s.Config.Datacenter, errorLogPause) {
 				s.Log.Warn("a server has refused to ask its agents, so they count as unanswered; see the logs of the other servers", zap.Error(err))
 			}
 		})
 	}
 	wg.Wait()
 	return replies
-}
-
-// clientsOfOldServer keeps the client agents of a server that cannot ask them from counting as cut off. It goes with the support for
-// release 0.6.0.
-func clientsOfOldServer(ctx context.Context, server rpc.Caller, q rpc.Question) *rpc.ServerInquiryReply {
-	connected, err := rpc.Call(ctx, server, rpc.PoolConnected, new(rpc.ConnectedRequest))
-	if err != nil {
-		return nil
-	}
-	out := &rpc.ServerInquiryReply{Tally: q.NewTally()}
-	for _, node := range connected.Nodes {
-		out.Gaps.Add(node, inquiry.OldServer)
-	}
-	return out
 }
 
 // askConnected serves rpc.InquireServer.

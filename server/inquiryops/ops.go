@@ -114,6 +114,9 @@ func (s *Ops) askDatacenter(ctx context.Context, in *rpc.InquiryRequest) Outcome
 		return Outcome{InquiryReply: s.askMembers(ctx, in)}
 	}
 	out, cause := CallRemote(ctx, s, in.Datacenter, rpc.InquireDatacenter, in)
+	if cause == "" && !out.Exact { // an agent that has vanished there would count as confirmed
+		return Outcome{Cause: inquiry.OldDatacenter}
+	}
 	if empty := in.Question.NewTally(); cause == "" && !empty.Merge(out.Tally) {
 		return Outcome{Cause: inquiry.Silent}
 	}

@@ -68,7 +68,7 @@ func (c *Connections) Run(ctx context.Context) {
 	var missing map[string]time.Time // when each agent was first found disconnected, by name
 	for blind := 0; sleep.For(ctx, connectionsEvery); notify.Signal(rounds) {
 		members := c.Members()
-		clients := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Server != nil || m.Status != Alive || m.Refused })
+		clients := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Server != nil || m.Status != Alive || m.Unsupported })
 		unseen, complete := c.unseen(ctx, clients)
 		if complete {
 			blind = 0

@@ -14,7 +14,7 @@ func MembersOf(members []lan.Member) []Member {
 	for _, m := range members {
 		lm := Member{ID: m.ID, Name: m.Name, Address: m.Addr.String(), Port: int(m.Port), Restart: m.Tags[lan.TagRestart]}
 		lm.Since = m.Since
-		lm.Pings, lm.Refused = m.Tags[lan.TagPings] != "", version.IsBeforeRelease4(m.Tags["build"])
+		lm.Pings, lm.Unsupported = m.Tags[lan.TagPings] != "", version.IsUnsupported(m.Tags["build"])
 		lm.ReportsHealth = version.IsRelease9OrLater(m.Tags["build"])
 		switch m.Status {
 		case gossip.StatusAlive:

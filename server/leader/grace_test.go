@@ -2,18 +2,15 @@ package leader_test
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 
-	"consul.internal/model/capability"
 	"consul.internal/model/catalog"
 	"consul.internal/model/kv"
 	"consul.internal/server/leader"
-	"consul.internal/store"
 )
 
 // mark writes a check of the node n1.
@@ -109,31 +106,6 @@ func TestGrace(t *testing.T) {
 					t.Errorf("holder %v, rival %v", k.session("holder"), k.session("rival"))
 				}
 			})
-		})
-	}
-}
-
-// TestNoGraceDuringAnUpgrade checks that sessions end at once while a server of an earlier release would end them.
-func TestNoGraceDuringAnUpgrade(t *testing.T) {
-	for level, lasts := range map[capability.Level]bool{capability.Outage - 1: false, capability.Outage: true} {
-		synctest.Test(t, func(t *testing.T) {
-			var joined atomic.Bool
-			k := newKeeper(t, func(d *store.Deps) {
-				d.Pool = func() []store.Candidate {
-					if !joined.Load() {
-						return nil
-					}
-					return []store.Candidate{{ID: "other", Status: "alive", Level: level}}
-				}
-			})
-			defer k.close()
-			joined.Store(true)
-			k.mark(catalog.SerfHealth, catalog.Passing, false)
-			k.create(kv.Session{ID: "holder", NodeChecks: []string{catalog.SerfHealth}})
-			k.mark(catalog.SerfHealth, catalog.Critical, true)
-			if got := k.session("holder") != nil; got != lasts {
-				t.Errorf("level %d: the session lasts: %t", level, got)
-			}
 		})
 	}
 }

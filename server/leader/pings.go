@@ -2,12 +2,10 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
-	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
 	"consul.internal/model/catalog"
 	"consul.internal/rpc"
@@ -214,7 +212,7 @@ func (p *pings) ask(ctx context.Context, server string, caller rpc.Caller, nodes
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.asking, server)
-	if err == nil || errors.Is(err, fault.NotFound) { // NotFound: the server is alive, but its release does not support pings
+	if err == nil {
 		p.replied[server] = time.Now()
 	}
 	if err != nil {

@@ -21,13 +21,14 @@ type federation struct {
 	servertest.NoDatacenters
 	list  roster.List
 	tally lookups.Tally
+	old   bool // the leader runs an unsupported release
 }
 
 func (f federation) Roster() roster.List { return f.list }
 
 func (f federation) Call(_ context.Context, _ string, _, out any) error {
 	if reply, isAsk := out.(*rpc.LookupsAskReply); isAsk {
-		reply.Tally = f.tally
+		reply.Tally, reply.Exact = f.tally, !f.old
 	}
 	return nil
 }
@@ -39,9 +40,10 @@ func TestReportNamesWhatItCannotSee(t *testing.T) {
 		followed bool
 		want     []inquiry.Cause
 	}{
-		"a complete answer":     {others: federation{list: roster.List{Known: both}}},
-		"an incomplete roster":  {others: federation{list: roster.List{Known: both, Partial: true}}, want: []inquiry.Cause{inquiry.Unlisted}},
-		"rows that did not fit": {others: federation{list: roster.List{Known: both}, tally: lookups.Tally{Cut: true}}, want: []inquiry.Cause{lookups.Cut}},
+		"a complete answer":      {others: federation{list: roster.List{Known: both}}},
+		"an incomplete roster":   {others: federation{list: roster.List{Known: both, Partial: true}}, want: []inquiry.Cause{inquiry.Unlisted}},
+		"rows that did not fit":  {others: federation{list: roster.List{Known: both}, tally: lookups.Tally{Cut: true}}, want: []inquiry.Cause{lookups.Cut}},
+		"an unsupported release": {others: federation{list: roster.List{Known: both}, old: true}, want: []inquiry.Cause{inquiry.OldDatacenter}},
 		"a followed cluster": {
 			others: federation{list: roster.List{Known: both}}, followed: true,
 			want: []inquiry.Cause{lookups.Followed},

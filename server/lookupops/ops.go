@@ -94,11 +94,7 @@ func (s *Ops) serveAsk(ctx context.Context, in *rpc.LookupsAskRequest) (*rpc.Loo
 	if err = cmp.Or(err, in.Ignore.Validate()); err != nil {
 		return nil, err
 	}
-	out, err := s.askMembers(ctx, v, &in.Question, in.Ignore)
-	if err == nil && !in.Exact {
-		out.Gaps.ForRelease7()
-	}
-	return out, err
+	return s.askMembers(ctx, v, &in.Question, in.Ignore)
 }
 
 // askMembers asks this datacenter. One round reaches only some thousand agents, so it goes on while further members answer.
@@ -124,7 +120,7 @@ func (s *Ops) askMembers(ctx context.Context, v *authz.Filter, q *lookups.Questi
 			}
 		}
 		if len(to.Nodes) == 0 {
-			left, out.Enrolled, out.ForgetsRemoved = round.Left, round.Enrolled, round.ForgetsRemoved
+			left, out.Enrolled = round.Left, round.Enrolled
 		}
 		maps.DeleteFunc(out.Gaps, func(node string, _ inquiry.Cause) bool { return heard[node] })
 		out.Gaps.Merge(round.Gaps)

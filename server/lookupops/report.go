@@ -104,12 +104,6 @@ func (f *findings) addReply(dc string, reply *rpc.LookupsAskReply, asked map[loo
 	}
 	f.gaps = append(f.gaps, f.gapsOf(dc, tally.Doubts, tally.DoubtAges, reply.Enrolled)...)
 	f.ignored = append(f.ignored, f.gapsOf(dc, ignored, tally.DoubtAges, reply.Enrolled)...)
-	if !reply.Exact {
-		f.out.Notes = append(f.out.Notes, "the leader of "+dc+" runs release 0.7.0, which does not report machines that have left")
-	}
-	if reply.ForgetsRemoved {
-		f.out.Notes = append(f.out.Notes, inquiry.ForgetsRemovedNote(dc))
-	}
 	if tally.Cut {
 		f.gaps = append(f.gaps, lookups.Gap{Datacenter: dc, Cause: lookups.Cut})
 	}

@@ -147,7 +147,11 @@ func (w *survey) askAgents(ctx context.Context, q lookups.Question) {
 	callEach(w, slices.Collect(maps.Keys(w.sites)), w.replies, func(t rpc.Target) (*rpc.LookupsAskReply, inquiry.Cause) {
 		if t.Datacenter != w.datacenter {
 			in := &rpc.LookupsAskRequest{Target: t, Question: q, Exact: true, Ignore: w.request.Ignore}
-			return inquiryops.CallRemote(ctx, w.ops.inquiries, t.Datacenter, rpc.LookupsAsk, in)
+			out, cause := inquiryops.CallRemote(ctx, w.ops.inquiries, t.Datacenter, rpc.LookupsAsk, in)
+			if cause == "" && !out.Exact { // the reply overlooks the machines that have left
+				return nil, inquiry.OldDatacenter
+			}
+			return out, cause
 		}
 		out, err := w.ops.askMembers(ctx, w.v, &q, w.request.Ignore)
 		if err != nil {

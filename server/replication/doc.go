@@ -73,7 +73,6 @@
 //   - The candidate is a branch.
 //   - ACLs are enabled, and the candidate is a secondary that does not replicate tokens.
 //   - The token lacks acl:write or operator:write, is local, or was not copied to the candidate.
-//   - A server in any datacenter, branches aside, is known to run a release without promotions.
 //   - The candidate learns of a newer promotion while the command runs. The operator can then repeat the command.
 //
 // The candidate sends a trial promotion to all datacenters except branches, and waits up to 3 seconds for the replies. They verify
@@ -142,8 +141,8 @@
 //
 // So a secondary without token replication follows by itself only when its old primary answers and has accepted the promotion. A
 // datacenter that refuses keeps its primary (which may be itself), keeps asking, and reports a problem. If it cannot verify the
-// newest promotion, it accepts the newest earlier one that it can verify. It accepts none while one of its own servers runs a
-// release without promotions. Replication from the new primary starts only after that datacenter confirms that it is the primary.
+// newest promotion, it accepts the newest earlier one that it can verify. Replication from the new primary starts only after
+// that datacenter confirms that it is the primary.
 //
 // A former primary that is rebuilt empty believes its configuration, and starts as a primary. With ACLs, it can verify the promotion
 // only if the initial management token signed it. Otherwise it stays a second primary until an operator accepts the promotion there.

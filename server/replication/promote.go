@@ -12,10 +12,8 @@ import (
 	"consul.internal/acl"
 	"consul.internal/internal/deadline"
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
-	"consul.internal/server/backend"
 )
 
 // maxGenerationGap limits how far a promotion's generation number can jump. A new promotion must exceed the generations that other
@@ -42,9 +40,6 @@ func (s *Replicator) promote(ctx context.Context, in *rpc.PromoteRequest) (*prom
 	out := &promotion.Outcome{Datacenter: own, Former: s.Primary(), Copies: s.copies()}
 	if out.Former == own && s.PromotionsInForce() == nil && !s.promotions.refusesAny() {
 		return out, nil
-	}
-	if err := s.checkReleases(out); err != nil {
-		return nil, err
 	}
 	trial := s.newPromotion(token, before.Generation+1, true)
 	replies := s.exchangeWith(ctx, slices.Collect(maps.Keys(s.TrustedDatacenters())), &trial)
@@ -105,36 +100,6 @@ func (s *Replicator) promotingToken(ctx context.Context, secret string) (*acl.To
 			"Permission denied: the token is local to datacenter %s, so no other datacenter can verify it: use a global token", s.Config.Datacenter)
 	}
 	return token, nil
-}
-
-// checkReleases returns an error if a server in any datacenter is too old to support promotions, which need release 0.3.0. It adds a
-// warning for failed servers that gossip has not seen since this server started, because those may run any release.
-func (s *Replicator) checkReleases(out *promotion.Outcome) error {
-	if err := s.Store.RequireLevel(capability.Federation); err != nil {
-		return fmt.Errorf("datacenter %s cannot be promoted: %w", s.Config.Datacenter, err)
-	}
-	var outdated, unknown []string
-	for _, servers := range s.TrustedDatacenters() {
-		for _, sv := range servers {
-			if sv.LacksPromotions() {
-				outdated = append(outdated, sv.Name)
-			} else if sv.Level == 0 {
-				unknown = append(unknown, sv.Name)
-			}
-		}
-	}
-	slices.Sort(outdated)
-	slices.Sort(unknown)
-	if len(outdated) > 0 {
-		return fault.Newf(fault.Conflict, "datacenter %s cannot be promoted, "+
-			"because these servers run an earlier release that would ignore the promotion: %s; upgrade them, %s",
-			s.Config.Datacenter, backend.SomeOf(outdated), backend.OrRemove(outdated[0]))
-	}
-	if len(unknown) > 0 {
-		out.Warnings = append(out.Warnings,
-			"the release of these failed servers is not known, and release 0.2.0 does not follow a promotion: "+backend.SomeOf(unknown))
-	}
-	return nil
 }
 
 // newPromotion returns a promotion of this datacenter, signed by token unless that is nil.

@@ -19,7 +19,6 @@ func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, re
 	if out.Former == out.Datacenter {
 		return nil
 	}
-	warnOfUnreportedKinds(out, replies)
 	if len(s.lackedKinds(replies)) == 0 {
 		return nil
 	}
@@ -38,21 +37,6 @@ func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, re
 	obstacle := fmt.Sprintf("it has never copied the %s%s, and the datacenters that follow it would delete theirs",
 		strings.Join(lacked, ", the "), cause)
 	return obstruct(out, obstacle, force)
-}
-
-// warnOfUnreportedKinds warns about the secondaries that did not report which kinds of objects they hold.
-func warnOfUnreportedKinds(out *promotion.Outcome, replies map[string]*rpc.ExchangeReply) {
-	var silent []string
-	for _, name := range slices.Sorted(maps.Keys(replies)) {
-		if r := replies[name]; r.Source == "" && r.Primary == out.Former && name != out.Former {
-			silent = append(silent, name)
-		}
-	}
-	if len(silent) > 0 && !out.Handover {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("release 0.3.0 leads or relays for %s, "+
-			"so objects that %s lacks may be deleted there without a file; save a snapshot there first",
-			backend.SomeOf(silent), out.Datacenter))
-	}
 }
 
 // lackedKinds lists the kinds that this datacenter has never replicated, each with the datacenters that hold such objects.

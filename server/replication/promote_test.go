@@ -3,7 +3,6 @@ package replication_test
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -91,33 +90,6 @@ func TestStartedPrimaryAsksBeforeItWrites(t *testing.T) {
 			t.Errorf("the write has not gone to the new primary, which has %v", got)
 		}
 	})
-}
-
-func TestEarlierReleaseBlocksPromotion(t *testing.T) {
-	for name, tt := range map[string]struct {
-		server  backend.RemoteServer
-		blocked bool
-	}{
-		"alive":             {backend.RemoteServer{Level: 3}, true},
-		"failed":            {backend.RemoteServer{Level: 5, Failed: true}, true},
-		"without a level":   {backend.RemoteServer{}, true},
-		"known from a file": {backend.RemoteServer{Failed: true}, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				tt.server.Name, tt.server.Datacenter = "old.dc3", "dc3"
-				p := newPromotionPair(t, tt.server)
-				servertest.Background(t, p.one.RunWithPrimary, p.two.RunWithPrimary)
-				out, err := rpc.Call(t.Context(), p.two, rpc.Promote, &rpc.PromoteRequest{Force: true})
-				if tt.blocked && (err == nil || !strings.Contains(err.Error(), "old.dc3") || p.two.Primary() != "dc1") {
-					t.Errorf("forced Promote = %+v, %v; want an error that names old.dc3, and dc1 still primary", out, err)
-				}
-				if !tt.blocked && (err != nil || !strings.Contains(strings.Join(out.Warnings, ""), "old.dc3")) {
-					t.Errorf("forced Promote = %+v, %v; want success with a warning that names old.dc3", out, err)
-				}
-			})
-		})
-	}
 }
 
 func TestMalformedPromotionIsRefused(t *testing.T) {

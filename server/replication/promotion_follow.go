@@ -10,7 +10,6 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"go.uber.org/zap"
@@ -84,9 +83,6 @@ func (s *Replicator) consider(ctx context.Context, h promotion.History, vouched 
 		var why promotion.Refusal
 		if !vouched {
 			why = s.verifyPromotion(ctx, p)
-		}
-		if why == "" && s.Store.RequireLevel(capability.Federation) != nil {
-			return promotion.Outdated, nil
 		}
 		if why == "" {
 			why, err = s.follow(ctx, h[:i+1])
@@ -312,7 +308,7 @@ func (s *Replicator) acceptPromotion(ctx context.Context, datacenter, secret str
 	if p := out.History.Last(); p.Datacenter != datacenter || !s.supersedes(p) {
 		return false, nil
 	}
-	if err := cmp.Or(s.mayPromote(ctx, secret), s.Store.RequireLevel(capability.Federation)); err != nil {
+	if err := s.mayPromote(ctx, secret); err != nil {
 		return false, err
 	}
 	_, err = s.follow(ctx, out.History) // no refusal is possible: follow refuses only promotions of the local datacenter

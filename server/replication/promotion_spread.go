@@ -124,7 +124,6 @@ func (s *Replicator) SpreadPromotions(ctx context.Context) {
 	defer func() { // drop in-memory state, which the next leader may invalidate
 		p.reset()
 		p.lostData.Store(false)
-		s.replicaMemory.set(nil)
 		s.unreplicated.begin()
 	}()
 	var last promotion.Promotion
@@ -165,9 +164,6 @@ func (s *Replicator) dueExchanges(search *peer) (due []string) {
 	maps.DeleteFunc(p.peers, func(name string, _ *peer) bool { return remote[name] == nil })
 	var others []string
 	for name, servers := range remote {
-		if !slices.ContainsFunc(servers, func(sv backend.RemoteServer) bool { return !sv.LacksPromotions() }) {
-			continue
-		}
 		var alive []string
 		for _, sv := range servers {
 			if !sv.Failed {

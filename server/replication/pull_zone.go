@@ -8,7 +8,6 @@ import (
 	"reflect"
 
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
@@ -93,9 +92,6 @@ func (s *Replicator) copyZone(ctx context.Context, listed dnszone.Info) error {
 	_, have := s.Store.State().Zone(nil, listed.Name)
 	if have.Sum() == listed.Sum {
 		return s.copySource(ctx, have, listed)
-	}
-	if err := s.Store.RequireLevel(capability.Zones); err != nil {
-		return err
 	}
 	p, _, err := rpc.FetchZone(ctx, &s.source, s.PrimaryReadOptions(0), listed.Name, have)
 	if errors.Is(err, fault.NotFound) { // deleted meanwhile, which the next list shows

@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,8 +9,6 @@ import (
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -136,35 +133,4 @@ func TestHiddenZonesAreNotDeleted(t *testing.T) {
 			t.Errorf("the filter is wrong: %v", err)
 		}
 	})
-}
-
-func TestZonesWaitForAllDatacenters(t *testing.T) {
-	for name, tt := range map[string]struct {
-		remote  backend.RemoteServer
-		refused bool
-	}{
-		"alive":                 {backend.RemoteServer{Level: 3}, true},
-		"failed":                {backend.RemoteServer{Level: 3, Failed: true}, true},
-		"saved":                 {backend.RemoteServer{LastLevel: 3, Failed: true}, true},
-		"saved without a level": {backend.RemoteServer{Failed: true}, true},
-		"upgraded and down":     {backend.RemoteServer{LastLevel: capability.Zones, Failed: true}, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				tt.remote.Name, tt.remote.Datacenter = "s.dc2", "dc2"
-				s, _ := servertest.OpenGuarded(t, func(d *server.Deps) {
-					d.Remote, d.Datacenters = new(servertest.ZoneLink), servertest.ThreeDatacenters{}
-					d.RemoteServers = func() []backend.RemoteServer { return []backend.RemoteServer{tt.remote} }
-				})
-				_, errRule := servertest.SetPolicy(t, s, "", `dns_zone "" { policy = "read" }`)
-				in := &rpc.ZoneApplyRequest{Target: rpc.Target{Token: servertest.ZonesRoot}, Zone: "a.example.", Create: true}
-				_, errZone := rpc.Call(t.Context(), s, rpc.ZoneApply, in)
-				for _, err := range []error{errRule, errZone} {
-					if (err != nil) != tt.refused || (err != nil && !(errors.Is(err, fault.Conflict) && strings.Contains(err.Error(), "s.dc2"))) {
-						t.Error(err)
-					}
-				}
-			})
-		})
-	}
 }

@@ -4,65 +4,26 @@ import (
 	"context"
 	"reflect"
 	"slices"
-	"sync"
 
 	"consul.internal/model/promotion"
-	"consul.internal/server/backend"
 )
 
-// replicaMemory holds the leader's promotion.Replica while some servers are too old to store it.
-type replicaMemory struct {
-	editing backend.Lock
-
-	mu       sync.Mutex
-	unstored *promotion.Replica
-}
-
-func (m *replicaMemory) get() *promotion.Replica {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.unstored
-}
-
-func (m *replicaMemory) set(r *promotion.Replica) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.unstored = r
-}
-
-// replica returns this datacenter's replication record, from memory if it could not be stored yet.
-func (s *Replicator) replica() promotion.Replica {
-	if r := s.replicaMemory.get(); r != nil {
-		return *r
-	}
-	return s.Store.State().Cluster().Replica
-}
+// replica returns this datacenter's replication record.
+func (s *Replicator) replica() promotion.Replica { return s.Store.State().Cluster().Replica }
 
 // editReplica applies edit to a copy of the replication record and stores the result. It writes nothing if the record is unchanged.
 func (s *Replicator) editReplica(ctx context.Context, edit func(r *promotion.Replica)) error {
-	done, err := s.replicaMemory.editing.Acquire(ctx)
+	done, err := s.editingReplica.Acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
 	next := s.replica()
 	edit(&next)
-	stored := reflect.DeepEqual(next, s.Store.State().Cluster().Replica)
-	if !stored {
-		err = s.Write(ctx, func(ctx context.Context) (_ uint64, err error) {
-			stored, err = s.Store.RecordReplica(ctx, &next)
-			return 0, err
-		})
+	if reflect.DeepEqual(next, s.replica()) {
+		return nil
 	}
-	switch {
-	case err != nil:
-		return err
-	case stored:
-		s.replicaMemory.set(nil)
-	default:
-		s.replicaMemory.set(&next)
-	}
-	return nil
+	return s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, s.Store.RecordReplica(ctx, &next) })
 }
 
 // dataID identifies the ACLs and config entries that this datacenter holds. A secondary reports its primary's ID only after it has
@@ -98,7 +59,7 @@ func (s *Replicator) noteCopied(ctx context.Context, kinds ...promotion.Kind) er
 		s.zonesCopied.Store(true)
 	}
 	changes := slices.ContainsFunc(kinds, now.Missing.Has) || (zones && now.EarlierZones)
-	if !changes && s.replicaMemory.get() == nil {
+	if !changes {
 		return nil
 	}
 	return s.editReplica(ctx, func(r *promotion.Replica) {

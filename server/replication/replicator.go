@@ -18,7 +18,7 @@ type Replicator struct {
 	replications   replicationStatuses
 	aclReplication aclReplicationStatus
 	zonesCopied    atomic.Bool // this server has replicated the DNS zones since its start
-	replicaMemory  replicaMemory
+	editingReplica backend.Lock
 	unreplicated   unreplicatedFile
 	promotions     promotions
 	progress       struct{ tokens, policies, roles, entries tablecopy.Progress }
@@ -35,7 +35,7 @@ type Deps struct {
 func New(b *backend.Backend, deps Deps) *Replicator {
 	s := &Replicator{Backend: b, deps: deps}
 	s.source.s, s.source.deciding = s, backend.NewLock()
-	s.replicaMemory.editing, s.unreplicated.writing = backend.NewLock(), backend.NewLock()
+	s.editingReplica, s.unreplicated.writing = backend.NewLock(), backend.NewLock()
 	s.promotions.init()
 	b.SetGuard(s)
 	backend.Handle(b, rpc.StatusPrimary, s.primaryStatus)

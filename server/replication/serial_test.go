@@ -7,8 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"consul.internal/model/capability"
-	"consul.internal/model/dnszone"
 	"consul.internal/model/promotion"
 	"consul.internal/rpc"
 	"consul.internal/server"
@@ -75,31 +73,6 @@ func TestSerialJumpsAfterLostChanges(t *testing.T) {
 	})
 }
 
-func TestSerialJumpsAtPromotion(t *testing.T) {
-	for _, level := range []capability.Level{capability.Zones, capability.Latest} {
-		synctest.Test(t, func(t *testing.T) {
-			primary, _ := servertest.Open(t, true, time.Second)
-			link := &servertest.ZoneLink{To: primary}
-			cfg := backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}
-			s, st, _ := servertest.BesideServerOf(t, level, cfg, server.Deps{Remote: link, Datacenters: servertest.ThreeDatacenters{}})
-			servertest.Background(t, s.RunWithPrimary)
-			servertest.EditZone(t, primary, "a.example", datedSOA)
-			time.Sleep(time.Minute)
-			link.Lead(nil)
-			_, copied := st.State().Zone(nil, "a.example.")
-			servertest.Do(t, s, rpc.Promote, &rpc.PromoteRequest{Force: true})
-			if level == capability.Latest {
-				wantSerial(t, st, "promoted", datedSerial+1_000_060)
-				return
-			}
-			wantSerial(t, st, "promoted beside release 0.3.0", datedSerial+dnszone.Jump(0, time.Now()))
-			if _, z := st.State().Zone(nil, "a.example."); copied.Changed != 0 || z.Changed != 0 {
-				t.Error("the state has a time that the other server lacks")
-			}
-		})
-	}
-}
-
 // TestJumpOutlivesTheLeader stores a promotion as a leader would that fails right after it.
 func TestJumpOutlivesTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -117,5 +90,20 @@ func TestJumpOutlivesTheLeader(t *testing.T) {
 		servertest.Background(t, s.Zones.JumpSerials)
 		time.Sleep(time.Minute)
 		wantSerial(t, st, "without a write", datedSerial+2_000_001)
+	})
+}
+
+func TestSerialJumpsAtPromotion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, _ := servertest.Open(t, true, time.Second)
+		link := &servertest.ZoneLink{To: primary}
+		cfg := backend.Config{Datacenter: "dc2", PrimaryDatacenter: "dc1"}
+		s, st := servertest.OpenConfigured(t, cfg, server.Deps{Remote: link, Datacenters: servertest.ThreeDatacenters{}})
+		servertest.Background(t, s.RunWithPrimary)
+		servertest.EditZone(t, primary, "a.example", datedSOA)
+		time.Sleep(time.Minute)
+		link.Lead(nil)
+		servertest.Do(t, s, rpc.Promote, &rpc.PromoteRequest{Force: true})
+		wantSerial(t, st, "promoted", datedSerial+1_000_060)
 	})
 }

@@ -31,9 +31,8 @@ type Source struct {
 	progress atomic.Pointer[progress] // nil before the first reply
 	deciding backend.Lock             // held while the expected data ID is compared and replaced
 
-	mu       sync.Mutex
-	unstored string // the expected data ID, while some servers are too old to store it
-	stopped  bool   // replication is stopped, because the primary has an unexpected data ID
+	mu      sync.Mutex
+	stopped bool // replication is stopped, because the primary has an unexpected data ID
 }
 
 // CheckData returns an error if t.DataID is set and does not identify this datacenter's ACLs and config entries. Once another
@@ -82,11 +81,7 @@ func (s *Replicator) primaryStatus(ctx context.Context, in *rpc.PrimaryRequest) 
 }
 
 // Expected returns the ID of the data set that this datacenter replicates, or "" if the primary has never reported an ID.
-func (p *Source) Expected() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return cmp.Or(p.unstored, p.s.Store.State().Cluster().Source)
-}
+func (p *Source) Expected() string { return p.s.Store.State().Cluster().Source }
 
 // Call calls the primary datacenter and checks its data ID. Calls made by copyOnce skip the check.
 func (p *Source) Call(ctx context.Context, method string, in, out any) error {
@@ -185,22 +180,11 @@ func (p *Source) expect(ctx context.Context, primary *rpc.PrimaryReply) error {
 	if err := p.noteCluster(ctx, primary.DataCluster); err != nil {
 		return err
 	}
-	stored := id == p.s.Store.State().Cluster().Source
-	if !stored {
-		err := p.s.Write(ctx, func(ctx context.Context) (_ uint64, err error) {
-			stored, err = p.s.Store.RecordSource(ctx, id)
-			return 0, err
-		})
-		if err != nil {
+	if id != p.Expected() {
+		if err := p.s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, p.s.Store.RecordSource(ctx, id) }); err != nil {
 			return err
 		}
 	}
-	p.mu.Lock()
-	p.unstored = id
-	if stored {
-		p.unstored = ""
-	}
-	p.mu.Unlock()
 	p.setStopped(false)
 	return nil
 }
@@ -235,16 +219,16 @@ func (p *Source) setStopped(stopped bool) {
 }
 
 // watch polls the primary for the ID of its data. It runs on the leader until ctx is done, and polls in two cases:
-//   - The ID is not stored yet. Polling stores it as soon as both datacenters are upgraded.
+//   - The ID is not stored yet.
 //   - Replication is stopped. Polling notices a restore of the primary, even without a valid replication token.
 func (p *Source) watch(ctx context.Context) {
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.unstored, p.stopped = "", false // the next leader may accept another data ID
+		p.stopped = false // the next leader may accept another data ID
 	}()
 	for ctx.Err() == nil {
-		if stored := p.s.Store.State().Cluster().Source; stored == "" || stored != p.Expected() || p.isStopped() {
+		if p.Expected() == "" || p.isStopped() {
 			_ = p.Verify(ctx) // the replication loops already report an unreachable primary
 		}
 		sleep.For(ctx, sourceInterval)

@@ -106,8 +106,8 @@ func (p *Source) noteCluster(ctx context.Context, cluster string) error {
 	})
 }
 
-// noteLoss handles a primary that has lost its data. Normally noteCluster detects the later restore by a change of cluster ID. A
-// new leader lacks the previous ID while some servers are too old to store it. In that case noteLoss marks the local objects right
+// noteLoss handles a primary that has lost its data. Normally noteCluster detects the later restore by a change of cluster ID. The
+// data of an early release lacks the previous ID. In that case noteLoss marks the local objects right
 // away, so that they are saved to a file before replication overwrites them.
 func (p *Source) noteLoss(ctx context.Context) error {
 	if r := p.s.replica(); r.Cluster != "" || len(r.Unsaved) > 0 || !p.s.Store.IsLeader() {

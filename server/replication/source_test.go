@@ -341,7 +341,7 @@ func TestRestoreAfterLeaderForgotTheCluster(t *testing.T) {
 		archive := f.first.Save(t)
 		f.follows(f.first, "later")
 		f.stop()
-		if _, err := f.secondary.St.RecordReplica(t.Context(), new(promotion.Replica)); err != nil {
+		if err := f.secondary.St.RecordReplica(t.Context(), new(promotion.Replica)); err != nil {
 			t.Fatal(err)
 		}
 		empty := servertest.OpenPrimary(t, servertest.Master)

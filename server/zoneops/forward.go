@@ -27,7 +27,7 @@ func (s *Ops) admitSettings(name string, settings dnszone.Settings) error {
 	if err := s.names().CheckServers(settings.Forward.All()); err != nil {
 		return fault.Newf(fault.Invalid, "DNS zone %s: %w", dnszone.Display(name), err)
 	}
-	return s.RequireEverywhere(settings.Type())
+	return nil
 }
 
 // warnOfForward adds warnings about settings of a forwarded zone that may not work as intended.

@@ -63,7 +63,7 @@ func (s *Ops) admitZone(name string) error {
 	case name != s.domain() && s.reserved(name):
 		return fault.Newf(fault.Invalid, "DNS zone %s: %s", dnszone.Display(name), reservedNames)
 	}
-	return s.RequireZoneLevel("DNS zones")
+	return nil
 }
 
 // checkNames refuses records that would never be answered, and ALIAS records that lead nowhere.

@@ -25,7 +25,7 @@ func (s *Ops) list(ctx context.Context, in *rpc.ZoneListRequest) (*rpc.ZoneListR
 			if in.Aliases && v.Authorizer.Under(acl.Service, "", acl.Read) && v.Authorizer.Under(acl.Node, "", acl.Read) {
 				s.addLooseAliases(out.LooseAliases, z)
 			}
-			if z.ModifyIndex > in.Since && (in.KnowsTypes || in.Complete || z.Info().Description().RefuseRead() == nil) {
+			if z.ModifyIndex > in.Since {
 				out.Zones = append(out.Zones, describe(z))
 			}
 		}
@@ -62,10 +62,6 @@ func (s *Ops) records(ctx context.Context, in *rpc.ZoneRecordsRequest) (*rpc.Zon
 		out.Zone, out.Sets = z.Info(), z.At(in.Name)
 		if in.Name == "" { // describe reads the whole zone
 			out.Zone = s.describe(z)
-		}
-		if !in.KnowsTypes && out.Zone.Description().RefuseRead() != nil {
-			return 0, fault.Newf(fault.Conflict, "DNS zone %s is a %s zone, which this agent would show as an empty one: "+
-				"upgrade the agent to release 0.4.0, or ask another one", dnszone.Display(name), z.Settings.Type())
 		}
 		return index, nil
 	})

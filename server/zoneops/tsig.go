@@ -8,7 +8,6 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
-	"consul.internal/model/capability"
 	"consul.internal/model/dnszone"
 	"consul.internal/rpc"
 	"consul.internal/server/authz"
@@ -60,11 +59,6 @@ func (s *Ops) createKey(ctx context.Context, in *rpc.TSIGRequest) (*rpc.TSIGRepl
 			name, strings.Join(old.Displayed().Zones(), ", "))
 	case old == nil && len(all) >= dnszone.MaxKeys:
 		return nil, errTooManyKeys(name)
-	}
-	if len(k.MoreZones) > 0 {
-		if err := s.RequireLevelOfAll(capability.Continuity, "TSIG keys of several DNS zones"); err != nil {
-			return nil, err
-		}
 	}
 	if k.Secret == "" {
 		secret := make([]byte, 32)

@@ -156,8 +156,6 @@ func askUnanswered(ctx context.Context, c rpc.Caller, who string, in *rpc.Unansw
 	switch {
 	case err == nil:
 		return out
-	case errors.Is(err, fault.NotFound):
-		who += " runs an earlier release"
 	case errors.Is(err, fault.Denied):
 		who += " does not accept the token"
 	default:

@@ -15,16 +15,16 @@ import (
 	"consul.internal/test/servertest"
 )
 
-// earlierServer knows no operation.
-type earlierServer struct{}
+// silentServer answers no call.
+type silentServer struct{}
 
-func (earlierServer) Call(context.Context, string, any, any) error { return fault.NotFound }
+func (silentServer) Call(context.Context, string, any, any) error { return fault.Unavailable }
 
-func TestUnansweredWithEarlierRelease(t *testing.T) {
+func TestUnansweredWithSilentServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := servertest.OpenAs(t, true, 20*time.Second, func(c *backend.Config, d *server.Deps) {
 			c.ACL = backend.ACL{Enabled: true, DefaultAllow: true}
-			d.Peers = func() []rpc.Caller { return []rpc.Caller{earlierServer{}} }
+			d.Peers = func() []rpc.Caller { return []rpc.Caller{silentServer{}} }
 		})
 		forward := &dnszone.Settings{Forward: dnszone.Forward{Servers: []string{"127.0.0.1:5300"}}}
 		for zone, settings := range map[string]*dnszone.Settings{"ad.example.": forward, servertest.CorpZone: nil} {
@@ -33,7 +33,7 @@ func TestUnansweredWithEarlierRelease(t *testing.T) {
 			}
 		}
 		out, err := rpc.Call(t.Context(), s.TrustedCaller(), rpc.ZoneUnanswered, new(rpc.UnansweredRequest))
-		const want = "&{[] [a server of dc1 runs an earlier release]}"
+		const want = "&{[] [a server of dc1 has not answered]}"
 		if got := fmt.Sprint(out); err != nil || got != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}

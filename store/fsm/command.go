@@ -237,7 +237,7 @@ func (f *FSM) Encode(t Type, body any, shared capability.Level) ([]byte, error) 
 }
 
 // EncodeAt is like Encode, but also includes now, the leader's time in Unix milliseconds, from which instance warmups are measured.
-// The time is omitted if it is 0 or if shared is below capability.Steering.
+// The time is omitted if it is 0.
 func (f *FSM) EncodeAt(t Type, body any, shared capability.Level, now int64) ([]byte, error) {
 	return f.EncodeStamped(t, body, shared, now, nil)
 }
@@ -246,7 +246,7 @@ func (f *FSM) EncodeAt(t Type, body any, shared capability.Level, now int64) ([]
 func (f *FSM) EncodeStamped(t Type, body any, shared capability.Level, now int64, stamp *history.Stamp) ([]byte, error) {
 	known := f.commands[t]
 	env := envelope[any]{Type: t, Level: f.LevelFor(t, body), Body: body, Stamp: stamp}
-	if now != 0 && shared >= capability.Steering {
+	if now != 0 {
 		env.Time, env.Level = now, max(env.Level, capability.Steering)
 	}
 	if env.Level > shared {

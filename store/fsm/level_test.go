@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"consul.internal/model/capability"
-	"consul.internal/model/catalog"
 	"consul.internal/model/configentry"
 	"consul.internal/store/state"
 )
@@ -47,18 +46,4 @@ func TestPolicyNeedsItsLevel(t *testing.T) {
 		t.Errorf("restored %+v, %v", got, err)
 	}
 	apply(6, &ChangeConfig{Kind: e.Kind, Name: e.Name}, capability.First)
-}
-
-func TestTimeIsLeftOutForEarlierReleases(t *testing.T) {
-	f, err := New(state.New(nil), func(err error) { t.Error(err) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	body := &catalog.Deregistration{Node: "n1"}
-	plain, errPlain := f.Encode(TypeDeregister, body, capability.Latest)
-	old, errOld := f.EncodeAt(TypeDeregister, body, capability.Steering-1, 7)
-	timed, errTimed := f.EncodeAt(TypeDeregister, body, capability.Steering, 7)
-	if err := errors.Join(errPlain, errOld, errTimed); err != nil || !bytes.Equal(plain, old) || bytes.Equal(plain, timed) {
-		t.Errorf("without a time %x, for an earlier release %x, with a time %x: %v", plain, old, timed, err)
-	}
 }

@@ -96,9 +96,6 @@ func (c currentEntries) Referrers(service string) iter.Seq[*configentry.Entry] {
 	return withPrefix[*configentry.Entry](c.r.s.read(nil), tableConfig, byReferred, joinKey(service))
 }
 
-// HasPolicies reports whether there is a traffic policy, or a config entry with Active set. Release 0.2.0 can read neither.
-func (s *State) HasPolicies() bool { return hasPolicies(s.read(nil)) }
-
 // configLevel returns the capability level that a server needs to read the stored config entries. Release 0.2.0 cannot read traffic
 // policies or entries with Active set. Release 0.3.0 would ignore a policy's Everywhere field, and cannot read client networks.
 // Release 0.4.0 would ignore LastResortBelow.

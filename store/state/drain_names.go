@@ -12,10 +12,10 @@ import (
 // maxKeptNames limits how many names of deregistered services one drain keeps.
 const maxKeptNames = 20_000
 
-// drainRow is a stored drain. Release 0.3.0 reads it as a catalog.Drain, and skips the other fields.
+// drainRow is a stored drain.
 type drainRow struct {
 	*catalog.Drain
-	// KeepsNames enables Names. The leader sets it only if all servers support Names.
+	// KeepsNames enables Names. It is unset in the drains of early releases.
 	KeepsNames bool     `cbor:",omitempty"`
 	Names      []string `cbor:",omitempty"` // services that lost a drained instance; case-folded and sorted
 }

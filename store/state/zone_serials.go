@@ -43,24 +43,20 @@ func (s *State) ZoneMarks() []dnszone.Mark {
 }
 
 // JumpSerials raises the serials of all DNS zones in a state that is about to be restored. replaced holds the serials of the state
-// being overwritten (see ZoneMarks). allKnow means that all servers are newer than release 0.3.0. If it is false, JumpSerials omits
-// the fields that 0.3.0 would drop.
-func (t *Txn) JumpSerials(now time.Time, replaced []dnszone.Mark, allKnow bool) error {
+// being overwritten (see ZoneMarks).
+func (t *Txn) JumpSerials(now time.Time, replaced []dnszone.Mark) error {
 	marks := map[string]dnszone.Mark{}
 	for _, m := range replaced {
 		marks[m.Name] = m
 	}
 	for _, z := range allZones(t.reader(tableZones)) {
 		p := z.JumpPatch(t.index, now, marks[z.Name])
-		if !allKnow {
-			p.Head.Changed = 0
-		}
 		if err := t.PatchZone(p, 0, false); err != nil {
 			return err
 		}
 		delete(marks, z.Name)
 	}
-	if allKnow && len(marks) > 0 {
+	if len(marks) > 0 {
 		c := t.cluster()
 		gone := slices.DeleteFunc(slices.Clone(replaced), func(m dnszone.Mark) bool { return marks[m.Name] != m })
 		c.DeletedZones = c.DeletedZones.With(gone...)

@@ -8,7 +8,7 @@ import (
 
 // A follower must know its leader's history before it stores anything, and cannot rely on a call back to that leader. The lineage
 // therefore travels in raft's own messages, in the field Leader. raft has replaced that field with RPCHeader.Addr, and ignores it
-// when Addr is set. Earlier releases put the leader's address there.
+// when Addr is set.
 //
 // Heartbeats and pipelines carry no lineage. raft opens a pipeline only after a single call has succeeded.
 

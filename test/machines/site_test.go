@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"consul.internal/internal/version"
 	"consul.internal/test/harness"
 )
 
@@ -179,4 +178,4 @@ func daemon(name, command string, settings ...string) string {
 }
 
 // hasRelease4 reports whether release 0.4.0 is installed.
-func (m *machine) hasRelease4() bool { return version.IsRelease4(m.run("consul version")) }
+func (m *machine) hasRelease4() bool { return strings.Contains(m.run("consul version"), "+0.4.") }

@@ -3,14 +3,11 @@ package servertest
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"consul.internal/model/capability"
 	"consul.internal/rpc"
 	"consul.internal/server"
 	"consul.internal/server/backend"
@@ -18,7 +15,6 @@ import (
 	"consul.internal/store/fsm"
 	"consul.internal/test/stubs"
 	"github.com/hashicorp/raft"
-	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -107,38 +103,6 @@ func Secondary(t *testing.T, primary rpc.Caller) (*server.Server, *store.Store) 
 	})
 }
 
-// BesideOldServer opens a server whose gossip pool has a server of release 0.2.0, until upgrade is called.
-func BesideOldServer(t *testing.T, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
-	t.Helper()
-	return BesideServerOf(t, capability.Mesh, as, deps)
-}
-
-// BesideServerOf is BesideOldServer for any command level.
-func BesideServerOf(t *testing.T, level capability.Level, as backend.Config, deps server.Deps) (s *server.Server, st *store.Store, upgrade func()) {
-	t.Helper()
-	cfg := store.DefaultConfig()
-	cfg.NodeID, cfg.Bootstrap = NodeID, true
-	addr, wire := raft.NewInmemTransport("127.0.0.1:8300")
-	wire.Connect(addr, wire)
-	var old atomic.Bool
-	st, err := store.New(cfg, stubs.Store(cfg, store.Deps{Logger: zap.NewNop(), Transport: wire, Pool: func() []store.Candidate {
-		if !old.Load() {
-			return nil
-		}
-		return []store.Candidate{{ID: "b", Name: "old", Status: "alive", Level: level}}
-	}}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = st.Close() })
-	if err := errors.Join(st.Open(t.Context()), st.Ready(t.Context())); err != nil {
-		t.Fatal(err)
-	}
-	old.Store(true)
-	as.RPCHoldTimeout = time.Second
-	return server.New(as, with(Deps(st, zap.NewNop()), deps)), st, func() { old.Store(false) }
-}
-
 // Background runs leader tasks until the test ends.
 func Background(t *testing.T, tasks ...func(context.Context)) {
 	var wg sync.WaitGroup
@@ -182,4 +146,13 @@ func (s Site) MarkBlock(t *testing.T, accessor string, gone time.Time) {
 	if _, err := s.St.ChangeBlock(t.Context(), &fsm.ChangeBlock{Mark: accessor, Gone: &gone}); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// OpenConfigured opens a leader with the given configuration and dependencies. Call it in fake time.
+func OpenConfigured(t *testing.T, as backend.Config, deps server.Deps) (*server.Server, *store.Store) {
+	t.Helper()
+	return OpenAs(t, true, time.Second, func(c *backend.Config, d *server.Deps) {
+		as.RPCHoldTimeout = c.RPCHoldTimeout
+		*c, *d = as, with(*d, deps)
+	})
 }

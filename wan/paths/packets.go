@@ -39,7 +39,7 @@ func (p *Paths) Unanswered(at netip.AddrPort) {
 	m := p.table.Load().byGossip[at]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if heard, ok := p.heard[at]; m != nil && m.tunnels && (!ok || time.Since(heard) > heardLately) {
+	if heard, ok := p.heard[at]; m != nil && (!ok || time.Since(heard) > heardLately) {
 		p.blocked[at] = true
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"consul.internal/gossip"
-	"consul.internal/model/capability"
 	"consul.internal/rpc/link"
 )
 
@@ -21,7 +20,6 @@ type member struct {
 	via        []string // the datacenters to which it has links
 	alive      bool
 	duplicate  bool // belongs to a duplicate cluster with the same datacenter name
-	tunnels    bool // accepts gossip at its server port
 }
 
 // newMember describes m, which must be a server.
@@ -29,7 +27,7 @@ func newMember(m gossip.AgentMember) *member {
 	sv := m.Server
 	one := &member{
 		gossip: m.AddrPort(), datacenter: sv.Datacenter, port: sv.Reach, via: sv.Via,
-		alive: m.Status == gossip.StatusAlive, tunnels: sv.Level >= capability.Federation,
+		alive: m.Status == gossip.StatusAlive,
 	}
 	if !gossip.IsPlaceholder(m.Addr) {
 		one.port = sv.Addr.String()

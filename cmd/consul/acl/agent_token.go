@@ -71,7 +71,7 @@ func reviewAgent(client *api.Client) (*acl.Review, error) {
 	case http.StatusUnauthorized:
 		err = errors.New("ACLs are off at this agent: set acl.enabled and restart it, see docs/guides/acl.md")
 	case http.StatusNotFound:
-		err = errors.New("the agent runs an earlier release: upgrade it, or use consul acl set-agent-token")
+		err = command.ErrNoRoute
 	}
 	return review, err
 }
@@ -173,9 +173,6 @@ func awaitRights(client *api.Client, token *api.ACLToken, needs []acl.Permission
 	for start := time.Now(); ; time.Sleep(replicationWait / 100) {
 		var lacks []acl.Permission
 		_, err := client.Raw().Write("/v1/internal/acl/lacks", question, &lacks, &api.WriteOptions{Token: token.SecretID})
-		if command.HTTPStatus(err) == http.StatusNotFound {
-			return errors.New("a server runs an earlier release: upgrade the servers first")
-		}
 		if len(lacks) > 0 {
 			err = fmt.Errorf("the agent's new token lacks the permission %s", lacks[0])
 		}

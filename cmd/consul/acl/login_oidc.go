@@ -39,7 +39,7 @@ func loginInBrowser(c *command.Command, client *api.Client, login *api.ACLLoginP
 	var begun struct{ Issuer acl.Issuer }
 	authURL, _, err := client.ACL().OIDCAuthURL(begin, c.Write().WithContext(command.WithReply(context.Background(), &begun)))
 	if command.HTTPStatus(err) == http.StatusNotFound {
-		return nil, errors.New("the agent or a server runs a release before 0.7.0: upgrade it first")
+		return nil, command.ErrNoRoute
 	}
 	if err = cmp.Or(err, idtoken.RequireSecure("the provider's address", authURL)); err != nil {
 		return nil, err

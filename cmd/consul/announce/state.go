@@ -64,7 +64,7 @@ func ReadStatus(ctx context.Context, client *api.Client) (status readiness.Statu
 	case refusal.Code == http.StatusServiceUnavailable && json.Unmarshal([]byte(refusal.Body), &status) == nil:
 		return status, nil
 	case refusal.Code == http.StatusNotFound:
-		return status, errors.New("the agent runs a release before 0.4.0, which reports no state: upgrade it")
+		return status, command.ErrNoRoute
 	}
 	return status, err
 }

@@ -31,10 +31,7 @@ a service has nowhere to go, a TTL remains, or the change has ended or selects n
 4: only failed or vanished agents, earlier releases or silent datacenters remain.
 See docs/guides/wait.md.`
 
-var (
-	errNegative = errors.New("-timeout is negative: give a duration such as 2m")
-	errOldAgent = errors.New("the agent runs a release before 0.7.0: upgrade it first")
-)
+var errNegative = errors.New("-timeout is negative: give a duration such as 2m")
 
 // Waiter waits for the arrival of one change.
 type Waiter struct {
@@ -84,16 +81,7 @@ func (w *Waiter) ask(ctx context.Context, client *api.Client, path, datacenter s
 	}
 	r := new(arrival.Report)
 	_, err := client.Raw().Query(path, r, (&api.QueryOptions{Datacenter: datacenter}).WithContext(ctx))
-	if command.HTTPStatus(err) == http.StatusNotFound && agentIsOld(client) {
-		err = errOldAgent
-	}
 	return r, err
-}
-
-// agentIsOld tells a missing route from a missing service. It goes with the support for release 0.6.0.
-func agentIsOld(client *api.Client) bool {
-	_, err := client.Raw().Query(arrival.DrainPath, new(arrival.Report), nil)
-	return command.HTTPStatus(err) == http.StatusNotFound
 }
 
 // Again returns the command that repeats this wait. It adds the given options -ignore to some words.
@@ -124,7 +112,7 @@ func (w *Waiter) Wait(client *api.Client, path, datacenter string) (Result, erro
 		parameters.Set(arrival.WaitParameter, id)
 		r, err := w.ask(command.WithParameters(ctx, parameters), client, path, datacenter)
 		if err == nil {
-			w.note(memory, r)
+			memory.Note(r)
 		}
 		return r, err
 	}
@@ -150,19 +138,9 @@ func (w *Waiter) Wait(client *api.Client, path, datacenter string) (Result, erro
 	return Result{last, time.Since(began)}, nil
 }
 
-// note gives a report to the memory, unless release 0.7.0 has made or relayed it. The exception goes with the support for that release.
-func (w *Waiter) note(memory *arrival.Memory, r *arrival.Report) {
-	switch {
-	case r.Ignored != nil:
-		memory.Note(r)
-	case len(w.ignore) > 0:
-		r.Notes = append(r.Notes, inquiry.IgnoreUnsupported)
-	}
-}
-
 func isRefusal(err error) bool {
 	status := command.HTTPStatus(err)
-	return errors.Is(err, errOldAgent) || (status/100 == 4 && status != http.StatusTooManyRequests)
+	return status/100 == 4 && status != http.StatusTooManyRequests
 }
 
 func progress(r *arrival.Report) string {

@@ -153,3 +153,6 @@ func HTTPStatus(err error) int {
 	status, _ := errors.AsType[api.StatusError](err)
 	return status.Code
 }
+
+// ErrNoRoute explains status 404 from a route that every supported release has, and that Consul lacks.
+var ErrNoRoute = errors.New("the agent or a server runs Consul or an unsupported release: check -http-addr, or see docs/guides/upgrade.md")

@@ -7,7 +7,7 @@ import (
 )
 
 // ReadSetup returns what the agent and its servers have found wrong with their set-up. The result is empty if the agent cannot be
-// asked, as one of release 0.7.0 cannot.
+// asked.
 func ReadSetup(client *api.Client, q *api.QueryOptions) (s condition.Setup, ok bool) {
 	_, err := client.Raw().Query("/v1/agent/setup", &s, q)
 	return s, err == nil

@@ -83,11 +83,10 @@ func (a agent) refusalOf(err error) error {
 	}
 	if status.Code == http.StatusNotFound {
 		q := a.c.Query()
-		// Query without the leader, so that a 404 is about the agent. A 0.3.0 agent would pass on an older leader's 404.
-		q.AllowStale = true
+		q.AllowStale = true // the question is about the agent, so it needs no leader
 		_, err := a.raw.Query(zonesPath, new([]dnszone.Description), q)
 		if command.HTTPStatus(err) == http.StatusNotFound {
-			return errors.New("the agent runs a release without DNS zones: upgrade it, or name another one with -http-addr")
+			return command.ErrNoRoute
 		}
 	}
 	return refusal(status)

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -223,19 +222,5 @@ func TestRequests(t *testing.T) {
 
 func TestAgentWithoutZones(t *testing.T) {
 	commandtest.Answering(t, nil)
-	(&session{t: t}).run(1, "record set a.corp.example A 10.0.0.1", "the agent runs a release without DNS zones")
-}
-
-// An agent of release 0.3.0 passes on the 404 of an older leader, but answers a stale read by itself.
-func TestLeaderWithoutZones(t *testing.T) {
-	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !r.URL.Query().Has("stale") {
-			http.Error(w, "this server may run an older version", http.StatusNotFound)
-			return
-		}
-		_, _ = io.WriteString(w, "[]")
-	}))
-	defer agent.Close()
-	t.Setenv("CONSUL_HTTP_ADDR", agent.URL)
-	(&session{t: t}).run(1, "zone create corp.example", "this server may run an older version")
+	(&session{t: t}).run(1, "record set a.corp.example A 10.0.0.1", "runs Consul or an unsupported release")
 }

@@ -47,7 +47,7 @@ agent:write, or operator:write with -all.
 func (a agent) flush(path string, q url.Values, out any) error {
 	_, err := a.raw.Write(path, nil, out, a.c.Write().WithContext(contextWith(q)))
 	if err = a.refusalOf(err); statusOf(err) == http.StatusNotFound {
-		return errors.New("the agent or its server runs a release before 0.4.0, which cannot flush: upgrade it, or restart the agent")
+		return command.ErrNoRoute
 	}
 	return err
 }

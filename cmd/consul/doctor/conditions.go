@@ -22,7 +22,7 @@ func (p *checker) hasFound(c condition.Condition) bool {
 // setup takes from the agent why it cannot join, or cannot be reached. Faults are listed first, because they explain most others.
 func (p *checker) setup(ctx context.Context) {
 	var s condition.Setup
-	if !p.answers || p.get(ctx, situation.SetupPath, &s) != nil { // release 0.7.0 lacks the route
+	if !p.answers || p.get(ctx, situation.SetupPath, &s) != nil {
 		return
 	}
 	for _, c := range slices.Backward(s.Conditions()) {

@@ -19,7 +19,7 @@ func (p *checker) federation(ctx context.Context) {
 	o, err := p.overviewOf(ctx, "")
 	if err != nil {
 		federated := slices.ContainsFunc(p.wan, func(m *api.AgentMember) bool { return m.Tags["dc"] != p.Node.Datacenter })
-		if federated && command.HTTPStatus(err) != http.StatusNotFound { // release 0.2.0 lacks the endpoint
+		if federated && command.HTTPStatus(err) != http.StatusNotFound { // Consul lacks the endpoint
 			p.found.Add(condition.RightMissing.Under("wan").With("operator:read"),
 				"could not ask a server about the other datacenters: %v", err)
 		}

@@ -19,7 +19,7 @@ func (p *checker) waitingEntries(ctx context.Context) {
 		var waiting []*configentry.Entry
 		q := (&api.QueryOptions{AllowStale: true}).WithContext(ctx)
 		if _, err := p.client.Raw().Query("/v1/internal/config/waiting/"+kind, &waiting, q); err != nil {
-			return // the agent runs an earlier release
+			return // Consul lacks the route
 		}
 		for _, e := range waiting {
 			p.found.Add(condition.EntryWaits.With(kind, e.Name),

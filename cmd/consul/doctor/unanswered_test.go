@@ -12,7 +12,7 @@ import (
 
 func TestUnansweredZones(t *testing.T) {
 	const zone = `{"Zone": "corp.example", "Lacks": "dns_zone:read", "Datacenter": "dc2", "Agents": 3, "Nodes": ["a", "b"]}`
-	const old = `{"Zone": "ad.example", "Lacks": "release", "Datacenter": "dc1", "Agents": 1}`
+	const hidden = `{"Zone": "ad.example", "Lacks": "token", "Datacenter": "dc1", "Agents": 1}`
 	for _, tt := range []struct {
 		reply    string
 		findings int
@@ -20,7 +20,7 @@ func TestUnansweredZones(t *testing.T) {
 	}{
 		{`{}`, 0, nil},
 		{`{"Zones": [` + zone + `]}`, 1, []string{"dc2 (a, b and 1 more) ignore DNS zone corp.example", `add dns_zone "corp.example"`}},
-		{`{"Zones": [` + old + `]}`, 1, []string{"(1 that the token may not read)", "upgrade them"}},
+		{`{"Zones": [` + hidden + `]}`, 1, []string{"(1 that the token may not read)", "set acl.tokens.dns"}},
 		{`{"Zones": [` + strings.Repeat(zone+",", 11) + zone + `]}`, 11, []string{"2 more such findings"}},
 		{`{"NotAsked": ["datacenter dc3 is lost"]}`, 1, []string{"datacenter dc3 is lost"}},
 	} {

@@ -10,7 +10,7 @@ import (
 )
 
 // unchecked reports a read that has failed, for example because its reply is too large. Other checks report a missing leader and
-// a token without rights, and an earlier release may lack the endpoint.
+// a token without rights, and Consul may lack the endpoint.
 func (p *checker) unchecked(topic, what string, err error) {
 	status, _ := errors.AsType[api.StatusError](err)
 	if err == nil || !p.hasLeader || status.Code == http.StatusForbidden || status.Code == http.StatusNotFound {

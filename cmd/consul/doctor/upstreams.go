@@ -16,7 +16,7 @@ func (p *checker) upstreams(ctx context.Context) {
 	}
 	var all recurse.Statuses
 	if err := p.get(ctx, "/v1/internal/dns/upstreams/probe", &all); err != nil {
-		if command.HTTPStatus(err) != http.StatusNotFound { // 404 means an older release, or that DNS is off
+		if command.HTTPStatus(err) != http.StatusNotFound { // 404 means Consul, or that DNS is off
 			p.found.Add(condition.Unchecked.Under("upstreams"), "the agent could not probe its upstream DNS servers: %v", err)
 		}
 		return

@@ -143,7 +143,7 @@ func TestIncompleteEmptyList(t *testing.T) {
 
 func TestAgentWithoutDrains(t *testing.T) {
 	commandtest.Answering(t, nil)
-	if code, _, errs := commandtest.Run(t, Commands(), "drain", "-zone=b", "-for=1h"); code != 1 || !strings.Contains(errs, "upgrade it") {
+	if code, _, errs := commandtest.Run(t, Commands(), "drain", "-zone=b", "-for=1h"); code != 1 || !strings.Contains(errs, "unsupported release") {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 }

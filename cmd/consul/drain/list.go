@@ -58,7 +58,7 @@ func readAll(c *command.Command, client *api.Client) (all []locatedDrain, failed
 		switch {
 		case errs[i] == nil:
 			continue
-		case status.Code == http.StatusConflict: // an older release or a followed Consul cluster, which has no drains
+		case status.Code == http.StatusConflict: // a followed Consul cluster, which has no drains
 			c.Fail("Datacenter %s is left out: %s", dc, status.Body)
 			continue
 		case len(names) == 1 && command.IsUnknownDatacenter(errs[i]):

@@ -117,10 +117,10 @@ With -wait, the exit code says whether the drain has arrived.
 	})
 }
 
-// explained replaces a 404 with an error saying that the agent does not support drains. It returns other errors unchanged.
+// explained replaces a 404 with command.ErrNoRoute. It returns other errors unchanged.
 func explained(err error) error {
 	if command.HTTPStatus(err) == http.StatusNotFound {
-		return errors.New("the agent runs a release without drains: upgrade it, or name another one with -http-addr")
+		return command.ErrNoRoute
 	}
 	return err
 }

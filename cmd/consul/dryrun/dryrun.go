@@ -104,7 +104,7 @@ func (g *Gate) Preview(client *api.Raw, opts *api.WriteOptions, change preview.C
 	status, answered := errors.AsType[api.StatusError](err)
 	switch {
 	case status.Code == http.StatusNotFound:
-		err = errors.New("the agent or a server runs a release without previews: upgrade it")
+		err = command.ErrNoRoute
 	case answered:
 		err = errors.New(status.Body)
 	case err != nil && ctx.Err() != nil:

@@ -115,7 +115,7 @@ func TestDrains(t *testing.T) {
 	var started struct{ Drain catalog.Drain }
 	s.must(json.Unmarshal([]byte(out), &started))
 	if started.Drain.Whole() {
-		t.Error("release 0.3.0 would drain the whole datacenter")
+		t.Error("the drain of a node selects the whole datacenter")
 	}
 	s.run(0, "drain cancel -dry-run "+started.Drain.ID, "1 name would", "now: db in dc1 on n2 then: db in dc1 on n1, n2")
 	s.run(0, "drain list", "node N1")
@@ -175,7 +175,7 @@ func TestAgentWithoutPreviews(t *testing.T) {
 		"services deregister -dry-run -id=a", "maint -dry-run -enable", "intention create -dry-run a b", "intention delete -dry-run a b",
 		"drain cancel -dry-run -datacenter=dc1 1",
 	} {
-		s.run(1, line, "a release without previews")
+		s.run(1, line, "an unsupported release")
 	}
 	s.run(0, "services register -dry-run -name=a", "Would register")
 	s.run(0, "intention trial -dry-run -for=1h a", "would be let through")

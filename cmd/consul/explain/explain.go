@@ -29,7 +29,7 @@ type whatIf struct {
 // explanation is the part of the agent's answer that is printed.
 type explanation struct {
 	Verdict struct {
-		Title       string // empty at an agent of release 0.3.0
+		Title       string
 		Lines, Near []string
 	}
 	Type, Kind, Datacenter, Label, Tag, By string
@@ -130,9 +130,6 @@ With -top it lists the names that clients queried most in the last 10 to 20 minu
 		var e explanation
 		if err = cmp.Or(err, json.Unmarshal(reply, &e)); err != nil {
 			return command.Failure("Error explaining the DNS query for %s: %s", args[0], err)
-		}
-		if e.Verdict.Title == "" && c.Query().Datacenter != "" {
-			c.Fail("Warning: -datacenter has no effect, because the agent runs an earlier release. Put the datacenter into the name.")
 		}
 		c.Result(reply)
 		printVerdict(c, &e)

@@ -1,7 +1,6 @@
 package federation
 
 import (
-	"net/http"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -25,7 +24,7 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 		var o condition.Overview
 		_, err := client.Raw().Query("/v1/operator/federation/status", &o, c.Query())
 		setup, _ := command.ReadSetup(client, c.Query())
-		if err != nil && command.HTTPStatus(err) != http.StatusNotFound {
+		if err != nil {
 			c.SayConditions(setup.Conditions().Causes().Faults()) // they may be why the token fails
 			return command.Failure("Error reading the state of the federation: %s", err)
 		}
@@ -36,14 +35,10 @@ Exit code 0: all are current; 1: an error; 2: one is stale or has problems.`).Wi
 			Setup    []condition.SetupFinding `json:",omitempty"`
 		}{o, followed, setup.Findings})
 		code := showFollowed(c, followed)
-		if err != nil {
-			c.Fail("Only followed datacenters are shown, because the agent or its server is older than release 0.3.0.")
-		} else {
-			if len(followed) > 0 {
-				c.Say("")
-			}
-			code = max(code, showOverview(c, &o, setup.Conditions()))
+		if len(followed) > 0 {
+			c.Say("")
 		}
+		code = max(code, showOverview(c, &o, setup.Conditions()))
 		if followedErr != nil {
 			return command.Failure("Error reading the followed datacenters: %s", followedErr)
 		}

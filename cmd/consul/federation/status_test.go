@@ -30,7 +30,6 @@ func TestStatus(t *testing.T) {
 		"alone":          {healthy, "[]", commandtest.Case{Out: ownTable}},
 		"followed":       {healthy, followed, commandtest.Case{Out: oldTable + "\n" + ownTable}},
 		"stale followed": {healthy, stale, commandtest.Case{Code: 2, Out: staleTable + "\n" + ownTable}},
-		"older agent":    {"", followed, commandtest.Case{Out: oldTable, Errs: "Only followed datacenters", ErrsPrefix: true}},
 		"no leader":      {own + `"State":"no leader"}]}`, "", commandtest.Case{Code: 2, Out: leaderless}},
 		"no leader for the followed": {own + `"State":"no leader"}],"Follows":true}`, followed, commandtest.Case{
 			Code: 1, Out: leaderless, Errs: "Error reading the followed datacenters: only the leader", ErrsPrefix: true,

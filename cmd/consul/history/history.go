@@ -48,7 +48,7 @@ func list(c *command.Command, parameters url.Values, asJSON bool) error {
 	var all []history.Entry
 	opts := c.Query().WithContext(command.WithParameters(context.Background(), parameters))
 	if _, err := client.Raw().Query("/v1/history", &all, opts); command.HTTPStatus(err) == http.StatusNotFound {
-		return command.Failure("Error reading the history: the agent or a server runs a release before 0.4.0; upgrade it first")
+		return command.Failure("Error reading the history: %s", command.ErrNoRoute)
 	} else if err != nil {
 		return command.AdviseNoLeader(command.Failure("Error reading the history: %s", err))
 	}

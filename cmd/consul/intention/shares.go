@@ -38,7 +38,7 @@ func explainShares(c *command.Command, service string, all []*api.ServiceEntry) 
 		c.Say("\nThe shares of the instances could not be read: %s", err)
 		return
 	}
-	if len(shares) == 0 || shares[0].Share == 0 { // earlier releases ignore ?steered
+	if len(shares) == 0 || shares[0].Share == 0 { // Consul ignores ?steered
 		return
 	}
 	name := func(e *api.ServiceEntry) string {

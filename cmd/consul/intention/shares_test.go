@@ -19,7 +19,7 @@ func TestSharesAreShown(t *testing.T) {
 	}
 	plain := entry("n1", 0) + "," + entry("n2", 0)
 	for steered, want := range map[string]string{
-		plain: "", // an earlier release
+		plain: "", // Consul
 		entry("n1", 0.5) + "," + entry("n2", 0.5): "",
 		entry("n1", 0.9) + "," + entry("n2", 0.1): "90% to db on n1 in dc1, 10% to db on n2 in dc1.\n",
 		entry("n2", 1): "100% to db on n2 in dc1.\n",

@@ -57,7 +57,7 @@ The token needs intentions:write for DST. Without arguments the command lists th
 		}
 		switch status, _ := errors.AsType[api.StatusError](err); {
 		case status.Code == http.StatusNotFound:
-			return command.Failure("Error changing the trial of %s: the agent runs a release without trials; upgrade it first", args[0])
+			return command.Failure("Error changing the trial of %s: %s", args[0], command.ErrNoRoute)
 		case err != nil:
 			return command.Failure("Error changing the trial of %s: %s", args[0], err)
 		case *end:

@@ -80,11 +80,9 @@ func ask(client *api.Raw, r lookups.Request) (*lookups.Report, error) {
 	_, err := client.Query(lookups.Path, report, (&api.QueryOptions{Datacenter: r.In}).WithContext(ctx))
 	switch {
 	case command.HTTPStatus(err) == http.StatusNotFound:
-		err = errors.New("the agent runs a release before 0.7.0: upgrade it first")
+		err = command.ErrNoRoute
 	case err == nil && len(report.Names) < len(r.Names):
 		err = errors.New("the reply lacks a name: check that -http-addr leads to an agent")
-	case err == nil && len(r.Ignore) > 0 && report.Ignored == nil:
-		report.Notes = append(report.Notes, inquiry.IgnoreUnsupported)
 	}
 	return report, err
 }

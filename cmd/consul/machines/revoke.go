@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"consul.internal/cmd/consul/command"
-	"consul.internal/model/capability"
 	"consul.internal/rpc"
 )
 
@@ -53,7 +52,7 @@ there. For client agents that are gone and were not stolen, use -keep-invitation
 		var out rpc.RevokeReply
 		if _, err := client.Raw().Write("/v1/enrolment/revoke", body, &out, c.Write()); err != nil {
 			if *keep {
-				return keepFailure(err)
+				return revokeFailure("the client agents", err)
 			}
 			return revokeFailure(body.Node+body.Site, err)
 		}
@@ -76,16 +75,6 @@ there. For client agents that are gone and were not stolen, use -keep-invitation
 		return nil
 	}
 	return c
-}
-
-// keepFailure explains an error of -keep-invitation. Only an earlier release takes the command's request for a malformed one.
-func keepFailure(err error) error {
-	if status, ok := errors.AsType[api.StatusError](err); ok && status.Code == http.StatusBadRequest {
-		return command.Failure("Error revoking the client agents: %s\nNothing was revoked. "+
-			"-keep-invitation needs release %s on the agent that you ask, and on all servers of the datacenter.",
-			status.Body, capability.KeptInvitations.Release())
-	}
-	return revokeFailure("the client agents", err)
 }
 
 // revokeFailure explains an error. A revocation closes the machine's connections, so the reply can be lost if the command was sent

@@ -44,7 +44,7 @@ func TestRevokeKeepsInvitations(t *testing.T) {
 		body, text string
 	}{
 		{"-keep-invitation a b", http.StatusOK, `{"Node":"","Site":"","KeepInvitationOf":["a","b"]}`, "2 machines are revoked"},
-		{"-keep-invitation a", http.StatusBadRequest, `{"Node":"","Site":"","KeepInvitationOf":["a"]}`, "needs release 0.8.0"},
+		{"-keep-invitation a", http.StatusBadRequest, `{"Node":"","Site":"","KeepInvitationOf":["a"]}`, "Error revoking the client agents"},
 		{"a", http.StatusOK, `{"Node":"a","Site":""}`, "Machine a is revoked."},
 		{"a b", 0, "", "Several names need -keep-invitation"},
 		{"-keep-invitation", 0, "", "needs the names"},

@@ -55,7 +55,7 @@ func giveWay(client *api.Client, dry bool) (*lineage.Handover, error) {
 	status, answered := errors.AsType[api.StatusError](err)
 	switch {
 	case status.Code == http.StatusNotFound:
-		return nil, command.Failure("Error giving way: this server runs a release before 0.7.0: upgrade it")
+		return nil, command.Failure("Error giving way: %s", command.ErrNoRoute)
 	case answered && (status.Code == http.StatusConflict || status.Code == http.StatusBadRequest):
 		return nil, command.Failure("Error giving way: %s", status.Body)
 	case err != nil:

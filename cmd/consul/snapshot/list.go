@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -31,7 +30,7 @@ read the files.
 		var list backup.List
 		if _, err := client.Raw().Query("/v1/agent/snapshots", &list, nil); err != nil {
 			if command.HTTPStatus(err) == http.StatusNotFound {
-				err = errors.New("this agent does not support automatic backups: upgrade it to release 0.3.0 or later")
+				err = command.ErrNoRoute
 			}
 			return command.Failure("Error listing snapshots: %s", err)
 		}

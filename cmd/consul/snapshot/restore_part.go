@@ -139,7 +139,6 @@ func (r *restorer) planPart(f io.Reader, kinds []clustercopy.Kind, undo *cluster
 		return nil, fmt.Errorf("the archive is of another cluster, %s; this one is %s. Check the file and -http-addr, or give -other-cluster",
 			undo.Saved.ClusterID, undo.Present.ClusterID)
 	}
-	undo.Old = r.prune && r.meetsOldRelease()
 	for _, k := range kinds {
 		p, err := undo.Compare(context.Background(), k)
 		if err != nil {
@@ -151,18 +150,6 @@ func (r *restorer) planPart(f io.Reader, kinds []clustercopy.Kind, undo *cluster
 		plans = append(plans, p)
 	}
 	return plans, nil
-}
-
-// meetsOldRelease reports whether the agent or any live server that it knows runs a release before 0.3.0. Those releases have no
-// plus sign in their build tag.
-func (r *restorer) meetsOldRelease() bool {
-	const alive = 1
-	self, _ := r.agent.Agent().NodeName()    // on error, only the servers are checked
-	lan, _ := r.agent.Agent().Members(false) // unlikely to fail: this agent has just served a snapshot
-	wan, _ := r.agent.Agent().Members(true)  // fails at a client agent
-	return slices.ContainsFunc(append(lan, wan...), func(m *api.AgentMember) bool {
-		return (m.IsConsulServer() || m.Name == self) && m.Status == alive && !strings.Contains(m.Tags["build"], "+")
-	})
 }
 
 // applyPart applies the plans until a signal arrives, and returns the number of refused changes.

@@ -79,7 +79,7 @@ func read(ctx context.Context, c *command.Command, client *api.Client, name stri
 	_, err := client.Raw().Query(path, r, c.Query().WithContext(ctx))
 	switch {
 	case command.HTTPStatus(err) == http.StatusNotFound:
-		return nil, command.Failure(`The agent is too old for this command: upgrade it to release 0.4.0, or run "consul doctor".`)
+		return nil, command.Failure("Error reading the status: %s", command.ErrNoRoute)
 	case err != nil:
 		return nil, command.Failure("Error reading the status: %s", err)
 	}

@@ -46,7 +46,7 @@ func TestStatus(t *testing.T) {
 				"                    cause: refused\n" +
 				"                    -> look\n" + lookBack,
 		},
-		"": {Args: []string{"unserved"}, Code: 1, Errs: "The agent is too old", ErrsPrefix: true},
+		"": {Args: []string{"unserved"}, Code: 1, Errs: "Error reading the status: the agent or a server runs Consul", ErrsPrefix: true},
 	} {
 		c.Args = append([]string{"status"}, c.Args...)
 		c.Check(t, Commands(), commandtest.Answering(t, map[string]string{situation.ProbePath: report, situation.NamePath + "web": report}))

@@ -22,18 +22,14 @@ It needs a global token with acl:write and operator:write. See docs/guides/revok
 			Tokens   bool
 			Warnings []string
 		}
-		warnings := release5Warnings(client) // a new root interrupts the connections, so ask first
 		if _, err := client.Raw().Write("/v1/enrolment/replace-root", struct{ Tokens bool }{*tokens}, &out, nil); err != nil {
 			return command.Failure("Error replacing the root: %s", err)
 		}
 		c.Say("The new root is %s. The former one is trusted until %s.", out.Root, out.Retires.UTC().Format(time.RFC3339))
 		if out.Tokens {
 			c.Say(`The machines get new tokens. "consul status" at a server of each datacenter lists those that keep an old one.`)
-		} else if *tokens {
-			return command.Failure("Error: the machines keep their tokens, because this agent or a server runs release 0.4.0: upgrade it, " +
-				"and repeat this command")
 		}
-		for _, warning := range append(warnings, out.Warnings...) {
+		for _, warning := range out.Warnings {
 			c.Say("Warning: %s.", warning)
 		}
 		c.Say(`Save a snapshot in each datacenter now, because "consul init -restore=FILE" needs one with the new root.`)

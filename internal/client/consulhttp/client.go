@@ -200,7 +200,7 @@ func (c *Client) refusal(resp *http.Response) error {
 	}
 }
 
-// ReasonOf returns the reason of an error response whose body is text, or "". Consul and older agents send no reason, so
+// ReasonOf returns the reason of an error response whose body is text, or "". Consul sends no reason, so
 // fault.FromPeer derives it from their text.
 func ReasonOf(resp *http.Response, text string) fault.Reason {
 	var kind fault.Kind

@@ -51,7 +51,8 @@ type Result struct {
 	// Zones and DrainEnd are nil if the server does not know their list, as release 0.8.0 does not.
 	Zones    *ZoneList `cbor:",omitempty"`
 	DrainEnd *DrainEnd `cbor:",omitempty"`
-	// Verdicts is set if States counts only the services that are down as critical. Release 0.3.0 also counts degraded ones.
+	// Verdicts is set in every list of services. Without it, release 0.8.0 assumes that States counts degraded services as
+	// critical. Delete this when 0.8.0 is no longer supported.
 	Verdicts bool `cbor:",omitempty"`
 }
 

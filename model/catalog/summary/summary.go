@@ -24,7 +24,7 @@ type Row struct {
 
 	ID, Address, Zone string // nodes only
 	Maintenance       bool
-	Own               *Health // counts node-level checks only; nil in replies from older servers
+	Own               *Health // counts node-level checks only; nil for a service
 	Failing           Names   // the services that have a critical check on the node
 }
 

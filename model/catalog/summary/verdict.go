@@ -35,14 +35,13 @@ func (r Row) Verdict() Verdict { return VerdictOf(r.State()) }
 type Counts struct {
 	All            int
 	Down, Degraded Names
-	AtLeast        bool `json:",omitempty"` // Down is a lower bound, because an older server has truncated the list
 	Maintenance    int
 }
 
 // Count counts the services listed by the ask function. It relies on failing services being listed first.
 func Count(ask func(Query) (Result, error)) (Counts, error) {
 	r, err := ask(Query{List: Services, Size: 2 * maxNames})
-	if r.States.Critical > maxNames && (!r.Verdicts || r.States.Warning > 0) {
+	if r.States.Critical > maxNames && r.States.Warning > 0 {
 		r, err = ask(Query{List: Services, Size: r.States.Critical + maxNames})
 	}
 	names := map[Verdict][]string{}
@@ -50,11 +49,7 @@ func Count(ask func(Query) (Result, error)) (Counts, error) {
 		names[row.Verdict()] = append(names[row.Verdict()], row.Name)
 	}
 	n := Counts{All: r.Matches, Down: Few(names[Down]), Degraded: Few(names[Degraded]), Maintenance: r.States.Maintenance}
-	if r.Verdicts {
-		n.Down.Count = r.States.Critical
-	}
-	n.Degraded.Count = r.States.Critical + r.States.Warning - n.Down.Count
-	n.AtLeast = !r.Verdicts && n.Down.Count == MaxSize && n.Degraded.Count > 0
+	n.Down.Count, n.Degraded.Count = r.States.Critical, r.States.Warning
 	return n, err
 }
 

@@ -303,7 +303,7 @@ func TestStolenBranchChangesNothing(t *testing.T) {
 		}
 		_, err = rpc.Call(ctx, conn, rpc.KeyApply, &rpc.KeyApplyRequest{Target: rpc.Target{Datacenter: "ams", Token: f.Root}})
 		f.WantRefusal(err, "shop is a branch")
-		for _, name := range []string{rpc.SnapshotSave.Name, rpc.SnapshotRestore.Name, rpc.ViewSubscribe.Name} {
+		for _, name := range []string{rpc.SnapshotSave.Name, rpc.SnapshotRestore.Name} {
 			stream, err := conn.Stream(ctx, name)
 			harness.Must(f.T, err)
 			_ = stream.Send(&rpc.Target{Token: f.Root}) // Recv has the error

@@ -4,20 +4,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"consul.internal/acl"
-	"consul.internal/model/capability"
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
-	"consul.internal/server"
-	"consul.internal/server/backend"
 	"consul.internal/store/fsm"
 	"consul.internal/test/harness"
 	"consul.internal/test/lab"
-	"consul.internal/test/servertest"
 )
 
 const revokeRoute = "PUT /v1/enrolment/revoke"
@@ -114,20 +109,6 @@ func TestTokensOfTheMostMachinesAreListed(t *testing.T) {
 		got := list()
 		if distinct := len(slices.Compact(slices.Clone(got))); len(got) != want || distinct != want {
 			f.T.Errorf("a client agent lists %d tokens, of which %d are distinct; want %d", len(got), distinct, want)
-		}
-	})
-}
-
-func TestKeptInvitationNeedsAllServers(t *testing.T) {
-	lab.Bubble(t, func(t *testing.T) {
-		s, _, upgrade := servertest.BesideServerOf(t, capability.SignOn, backend.Config{Datacenter: "fra"}, server.Deps{})
-		// The server is not enrolled, which is the next cause that it checks.
-		for _, want := range []string{"needs release 0.8.0 on all servers", "is not enrolled"} {
-			_, err := rpc.Call(t.Context(), s.Backend, rpc.EnrolRevoke, &rpc.RevokeRequest{KeepInvitationOf: []string{"a"}})
-			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("the revocation returns %v, want %q", err, want)
-			}
-			upgrade()
 		}
 	})
 }

@@ -140,8 +140,8 @@ func wantForgeryRefused(f *lab.Fleet, thief *trust.Identity) {
 	})
 }
 
-// TestOldAgentKeepsDerivedTokens makes the exchange of release 0.4.0, which cannot fetch secrets, after they were replaced.
-func TestOldAgentKeepsDerivedTokens(t *testing.T) {
+// TestDerivedTokensStayReplaced makes the exchange of an unsupported release, which asks for the derived secrets, after they were replaced.
+func TestDerivedTokensStayReplaced(t *testing.T) {
 	lab.WithFleet(t, func(f *lab.Fleet) {
 		e, err := f.Apply("10.9.9.9", "old", f.Invite("fra1", rpc.InviteRequest{}))
 		harness.Must(f.T, err)
@@ -161,8 +161,8 @@ func TestOldAgentKeepsDerivedTokens(t *testing.T) {
 		out, err := enroll.Exchange(f.T.Context(), c, own, func([]*x509.Certificate) (*enroll.Offer, error) {
 			return &enroll.Offer{Seed: old.Seed()}, nil
 		})
-		if harness.Must(f.T, err); out.Secrets != old.Derived() {
-			f.T.Errorf("its tokens are %v, want the derived ones", out.Secrets)
+		if harness.Must(f.T, err); out.Secrets == old.Derived() || len(validAt(f, "fra1", old.Derived().All())) > 0 {
+			f.T.Errorf("its tokens are %v, want the derived ones to stay invalid", out.Secrets)
 		}
 	})
 }

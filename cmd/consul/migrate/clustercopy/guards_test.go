@@ -78,8 +78,4 @@ func TestPruningRestoreGuards(t *testing.T) {
 	if err != nil || p.Count(Extra) != 0 {
 		t.Errorf("an archive without global tokens prunes them: %v", err)
 	}
-	r.Saved, r.Present, r.Old = archive("policies", "a", object{}), archive("policies", "b", object{}), true
-	if _, err := r.Compare(t.Context(), Kind{Name: "policies"}); err == nil || !strings.Contains(err.Error(), "upgrade") {
-		t.Errorf("with an old server: %v", err)
-	}
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"consul.internal/internal/client/consulhttp"
 	"consul.internal/model/configentry"
 )
 
@@ -40,7 +39,7 @@ func (m *Migration) Prepare(ctx context.Context) (err error) {
 	var primary struct{ Datacenter string }
 	for path, out := range map[string]any{"/v1/operator/federation": &followed, "/v1/operator/federation/primary": &primary} {
 		_, err := m.To.Do(ctx, http.MethodGet, path, nil, out)
-		if err != nil && consulhttp.Status(err).Code != http.StatusNotFound { // earlier releases answer 404
+		if err != nil {
 			return fmt.Errorf("could not read the state of the federation, which needs a management token: %w", err)
 		}
 	}

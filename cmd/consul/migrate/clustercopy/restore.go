@@ -21,7 +21,6 @@ type Restore struct {
 	To             *Cluster
 	Prune          bool // the plans will be applied with pruning
 	Force          bool // bring back deleted tokens
-	Old            bool // the agent or a server is too old to create an entry with a given ID
 }
 
 // RestoreKinds returns the kinds that a Restore can bring back, in dependency order.
@@ -50,7 +49,7 @@ func byID(name, path string) Kind {
 			err := to.write(ctx, http.MethodPut, path+"/"+url.PathEscape(e.id)+"?restore", e.body)
 			if old == nil && strings.Contains(consulhttp.Status(err).Text, e.id) {
 				// Replace the error text, which may reveal a prepared query's secret ID.
-				return errors.New("the cluster cannot create it under its ID: upgrade this agent and all servers first")
+				return errors.New("the cluster cannot create it under its ID: check that all agents run a supported release")
 			}
 			return err
 		},
@@ -183,12 +182,6 @@ func (r *Restore) compareEntries(ctx context.Context, k Kind) (*Plan, error) {
 		case c.Action == Extra && (k.Name == "policies" || k.Name == "roles"):
 			c.Detail = holders(k.Name, c.to, slices.Concat(r.Present.entries["roles"], r.Present.entries["tokens"]))
 		}
-	}
-	needsIDs := slices.Contains([]string{"policies", "roles", "binding-rules", "queries"}, k.Name)
-	replaces := r.Prune && p.Count(Create) > 0 && p.Count(Extra) > 0
-	if r.Old && replaces && needsIDs {
-		return nil, fmt.Errorf("-prune would delete %s, but release 0.2.0 cannot create the archived ones under their IDs: "+
-			"upgrade this agent and all servers first", k.Name)
 	}
 	if !r.Prune {
 		blockTakenNames(p)

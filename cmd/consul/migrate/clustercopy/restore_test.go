@@ -20,7 +20,7 @@ func TestRestoreIntoOlderRelease(t *testing.T) {
 	defer s.Close()
 	to := &Cluster{Client: &consulhttp.Client{URL: s.URL, Transport: s.Client().Transport}, Timeout: time.Minute}
 	err := byID("queries", "/v1/query").put(t.Context(), to, &entry{id: id}, nil)
-	if err == nil || Fatal(err) || strings.Contains(err.Error(), id) || !strings.Contains(err.Error(), "upgrade") {
+	if err == nil || Fatal(err) || strings.Contains(err.Error(), id) || !strings.Contains(err.Error(), "supported release") {
 		t.Errorf("error: %v", err)
 	}
 }

@@ -97,7 +97,7 @@ func planZone(b *dnszone.Batch, saved, present *dnszone.Zone, prune bool) (Actio
 			back, b.Changes = back+1, append(b.Changes, dnszone.StepBetween(now, nil))
 		default:
 			step := dnszone.StepBetween(now, then)
-			step.Data = saved.Texts(then) // Include the SOA serial in the data, because servers of release 0.3.0 ignore ?serial.
+			step.Data = saved.Texts(then) // with the serial of an SOA record
 			back, b.Changes = back+1, append(b.Changes, step)
 		}
 	})
