@@ -141,7 +141,7 @@ func TestInvitationForms(t *testing.T) {
 				return nil
 			}
 			calls++
-			return nil
+			return tt.failure
 		}}, false, Config{})
 		f, _ := url.ParseQuery(tt.form)
 		r := post(h, "/ui/dc1/machines", f)

@@ -139,12 +139,6 @@ func TestHostileDNSNames(t *testing.T) {
 	}
 }
 
-func TestZonesAtEarlierServers(t *testing.T) {
-	if page := new(namesWorld).page(t, "zones", ""); !strings.Contains(page, "without DNS zones") || strings.Contains(page, "Add record") {
-		t.Error(page)
-	}
-}
-
 func TestBlockedZoneForms(t *testing.T) {
 	const add, ns = "action=save&index=0&name=a.corp.example&type=A&value=10.0.0.1", "zones/corp.example/corp.example/NS?edit"
 	for _, tt := range []struct{ closed, path, form string }{

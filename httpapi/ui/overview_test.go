@@ -69,7 +69,7 @@ func TestOverviewOfOlderServers(t *testing.T) {
 func TestNoSpareServerIsAWarning(t *testing.T) {
 	w := &world{name: "leader", edit: func(reply any) error {
 		if out, ok := reply.(*rpc.RaftConfigurationReply); ok {
-			out.Servers = []*rpc.RaftServer{{Node: "a", Voter: true}}
+			out.Servers = []*rpc.RaftServer{{Node: "a", Voter: true, Status: "alive"}}
 		}
 		return nil
 	}}

@@ -213,7 +213,7 @@ func TestGroupShowsRealOutput(t *testing.T) {
 }
 
 func TestVotersOf(t *testing.T) {
-	for statuses, want := range map[[3]string]string{{"alive", "failed", ""}: "3 [b c:8300]", {}: "3 []"} {
+	for statuses, want := range map[[3]string]string{{"alive", "failed", ""}: "3 [b c:8300]", {"alive", "alive", "alive"}: "3 []"} {
 		raft := &rpc.RaftConfigurationReply{Servers: []*rpc.RaftServer{{Node: "replica"}}}
 		for i, name := range []string{"a", "b", "c"} {
 			raft.Servers = append(raft.Servers, &rpc.RaftServer{Node: name, Address: name + ":8300", Voter: true, Status: statuses[i]})
