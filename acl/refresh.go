@@ -66,7 +66,7 @@ func (r *Resolver) recheck(secret string, now time.Time) (*Principal, error) {
 		r.enqueue(secret, old == nil) // it may have been a local token, which was deleted
 	}
 	switch {
-	case (r.isDown(now) || (old != nil && r.extends(now))) && !younger(r.cfg.TTL):
+	case (r.isDown(now) || r.extends(old, now)) && !younger(r.cfg.TTL):
 		return current(r.fallback(old), now)
 	case younger(r.cfg.TTL + recheckGrace):
 		return current(old.principal, now)

@@ -89,6 +89,7 @@ type cachedToken struct {
 	at        time.Time
 	group     string        // identifies the policies
 	slowest   time.Duration // of its lookups
+	failed    time.Time     // when its last lookup has failed
 }
 
 // lookup is a request to the servers, shared by all callers for the same secret.
@@ -166,12 +167,12 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 		old = new(*t)
 	}
 	at, none := r.unknown[secret]
-	silent, down, extends := now.Sub(r.failedAt) < min(r.cfg.TTL, downPause), r.isDown(now), r.extends(now)
+	silent, down, extends := now.Sub(r.failedAt) < min(r.cfg.TTL, downPause), r.isDown(now), r.extends(old, now)
 	r.mu.Unlock()
 	switch {
 	case none && now.Sub(at) < min(r.cfg.TTL, unknownTTL):
 		return nil, ErrNoToken()
-	case old != nil && (now.Sub(old.at) < r.cfg.TTL || extends):
+	case extends || (old != nil && now.Sub(old.at) < r.cfg.TTL):
 		if now.Sub(old.at) >= r.RecheckInterval() && !silent {
 			r.ask(secret)
 		}
@@ -186,7 +187,9 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	switch {
 	case old == nil && down && noWait:
 		return nil, fault.Newf(fault.Unavailable, "the ACL token cannot be checked: the servers that know it do not answer")
-	case old == nil || !r.UsesExpired():
+	case !r.UsesExpired(), old == nil && !down:
+	case old == nil:
+		late = time.After(time.Until(f.began.Add(renewalWait)))
 	case r.cfg.DownPolicy == DownAsync, noWait && now.Sub(old.at) < 3*r.cfg.TTL:
 		return current(old.principal, now)
 	default:
@@ -195,7 +198,9 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 	select {
 	case <-f.done:
 	case <-late:
-		return current(old.principal, time.Now())
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return current(r.fallback(old), time.Now())
 	case <-ctx.Done():
 		return nil, fault.With(fault.Unavailable, context.Cause(ctx))
 	}
@@ -208,10 +213,10 @@ func (r *Resolver) Principal(ctx context.Context, secret string) (*Principal, er
 // isDown reports whether a lookup has failed lately, and none has succeeded since. The caller holds r.mu.
 func (r *Resolver) isDown(now time.Time) bool { return now.Sub(r.failedAt) < 2*downPause }
 
-// extends reports whether expired tokens keep their rights without a wait, because the last lookup has failed. After a TTL, that
-// failure says nothing about the servers. The caller holds r.mu.
-func (r *Resolver) extends(now time.Time) bool {
-	return r.UsesExpired() && (r.isDown(now) || now.Sub(r.failedAt) < r.cfg.TTL)
+// extends reports whether a cached token keeps its rights without a wait, because a lookup has just failed, or its own has within a TTL.
+// t may be nil. The caller holds r.mu.
+func (r *Resolver) extends(t *cachedToken, now time.Time) bool {
+	return t != nil && r.UsesExpired() && (r.isDown(now) || now.Sub(t.failed) < r.cfg.TTL)
 }
 
 // Expire forces the next request with the given secret to query the servers. The cached permissions are kept for the down policy.
@@ -219,7 +224,7 @@ func (r *Resolver) Expire(secret string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if t, limit := r.tokens.Peek(secret), time.Now().Add(-r.cfg.TTL); t != nil && t.at.After(limit) {
-		t.at = limit
+		t.at, t.failed = limit, time.Time{}
 	}
 }
 
@@ -307,6 +312,9 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error)
 		r.noteUnknown(secret, now)
 		f.err = fault.Newf(fault.Denied, "Permission denied: the policies of the token are too large; give it fewer: %s", err)
 	default:
+		if old != nil {
+			old.failed = now
+		}
 		changed = !r.isDown(now)
 		r.failedAt = now
 		f.principal = r.fallback(old)

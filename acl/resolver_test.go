@@ -263,6 +263,21 @@ func TestTokenInUseNeverWaits(t *testing.T) {
 	})
 }
 
+func TestPastFailureExtendsNoOtherToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &servers{}
+		r := resolver(t, s, ResolverConfig{TTL: 30 * time.Second})
+		want(t, "before", may(t, r, "t"), "yes")
+		s.set(func() { delete(s.rules, "t"); s.slow = time.Hour })
+		time.Sleep(time.Hour)
+		want(t, "a new token", waitOf(t, r, "u"), "no after 10s")
+		want(t, "a new token after a failure", waitOf(t, r, "v"), "no after 700ms")
+		s.set(func() { s.slow = 0 })
+		time.Sleep(fetchTimeout + 2*downPause)
+		want(t, "the deleted token", may(t, r, "t"), "no token")
+	})
+}
+
 func TestIdleTokenWaitsOnce(t *testing.T) {
 	for _, c := range []struct {
 		name, policy  string

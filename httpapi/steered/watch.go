@@ -123,7 +123,9 @@ func (h *Handler) refresh(ctx context.Context, w *watch, woken moment) error {
 	old, _ := h.current(w)
 	if old != nil && w.q.Form != Shares && h.deps.Rights != nil {
 		// Lookups use expired rights while they are being renewed. Wait here, so that a deleted token gets no further change.
-		_, _ = h.deps.Rights(ctx, w.q.Client.Datacenter, w.q.Token) // the lookups report the outcome
+		renewing, cancel := context.WithTimeout(ctx, lookupTimeout)
+		_, _ = h.deps.Rights(renewing, w.q.Client.Datacenter, w.q.Token) // the lookups report the outcome
+		cancel()
 	}
 	if w.q.Form.CoversAll() {
 		h.reading(w, anyService())
