@@ -217,7 +217,7 @@ func (u *update) publish(index uint64) {
 	}
 	for s, d := range u.documents {
 		old := u.d.documents.load(s)
-		if d == nil && old == nil && s.Kind == KindQueries { // there are too many to push
+		if isWithheld(d) && isWithheld(old) {
 			continue
 		}
 		if d == nil {

@@ -8,13 +8,13 @@ import (
 	"consul.internal/model/query"
 )
 
-// Every mirror follows the list of prepared queries, so that the agent can execute them from its own views. The list is absent if the
-// servers must execute them all: there are too many, the token may not read them, or the datacenter is a followed Consul cluster.
+// Every mirror follows the list of prepared queries, so that the agent can execute them from its own views. The list is absent if there
+// are none, if the token may not read them, and in a followed Consul cluster. It is withheld if it is too large, or the server too old.
 
 // QueriesSubject returns the Subject for the list of prepared queries.
 func QueriesSubject() Subject { return Subject{Kind: KindQueries} }
 
-// noQueriesSubject stands for QueriesSubject at a server that does not know its kind. No node has that name, so the list is absent.
+// noQueriesSubject stands for QueriesSubject at a server that does not know its kind. No node has that name.
 func noQueriesSubject() Subject { return Subject{KindNode, "\x00queries"} }
 
 // queryFollower keeps a mirror subscribed to the list. The caller of each method holds the mirror's mu.
@@ -37,6 +37,17 @@ func (f *queryFollower) subscribe() {
 		delete(f.entries.pending, e) // no query waits for it
 		f.list = e
 	}
+}
+
+// listNew adds the queries of the present cluster to a kept list. It returns any entries that exceed the budget.
+func (f *queryFollower) listNew(e *entry) []*entry {
+	if e != f.list || e.actual.absent() {
+		return nil
+	}
+	old := e.value.Load()
+	both := *old
+	both.document = &changefeed.Document{Queries: queriesOf(e.actual.document).WithMissing(queriesOf(old.document))}
+	return f.entries.setValue(e, old, &both)
 }
 
 // Queries returns the list of prepared queries, or nil. It waits only for a new subscription at a server of the own datacenter, which
@@ -71,6 +82,8 @@ func (l *Local) Queries(ctx context.Context) (*query.List, State) {
 	d, st, _ := l.Document(ctx, "", QueriesSubject()) // d is nil after an error
 	return queriesOf(d), st
 }
+
+func isWithheld(d *changefeed.Document) bool { return queriesOf(d) != nil && d.Queries.Withheld }
 
 func queriesOf(d *changefeed.Document) *query.List {
 	if d == nil {

@@ -3,6 +3,7 @@ package view_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,11 +21,17 @@ func setQuery(name string) changefeed.Change {
 	return changefeed.Change{Op: changefeed.DocumentSet, Document: &changefeed.Document{Queries: list}}
 }
 
-// queryOf returns the name of the first query that a mirror has.
+// queryOf returns the names of the queries that a mirror has.
 func queryOf(t *testing.T, m *view.Mirror) string {
 	synctest.Wait()
-	if list, _ := m.Queries(t.Context()); list != nil {
-		return list.Queries[0].Name
+	if list, _ := m.Queries(t.Context()); list != nil && list.Withheld {
+		return "withheld"
+	} else if list != nil {
+		var names []string
+		for _, q := range list.Queries {
+			names = append(names, q.Name)
+		}
+		return strings.Join(names, " ")
 	}
 	return "none"
 }
@@ -40,8 +47,8 @@ func TestQueriesAreNotAskedOfPreviousRelease(t *testing.T) {
 			return as(path, view.Peer{NoQueries: old.Load()})(ctx)
 		}), remote, withQueries)
 		client := newMirror(t, &relays{list: []*view.Relay{view.NewRelay(relay, view.DefaultFeedConfig())}}, remote, withQueries)
-		for _, name := range []string{"q", "none", "q"} {
-			old.Store(name == "none")
+		for _, name := range []string{"q", "withheld", "q"} {
+			old.Store(name == "withheld")
 			path.count(func() { clear(path.asks) })
 			path.drop()
 			time.Sleep(10 * time.Second)
@@ -87,4 +94,24 @@ func TestFilterHidesQueries(t *testing.T) {
 			t.Errorf("a token that reads %s gets %v", rules, list)
 		}
 	}
+}
+
+func TestQueriesAwaitTheRestore(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		old, rebuilt := newServer(), newServer()
+		old.apply(5, setQuery("old"))
+		rebuilt.cluster, rebuilt.epoch = "c2", 0
+		rebuilt.apply(2, set("a", "w", "web", ""))
+		path := newNetwork(old)
+		m := newMirror(t, path, withQueries)
+		want(t, "before", queryOf(t, m), "old")
+		path.count(func() { path.servers = []*server{rebuilt} })
+		path.drop()
+		time.Sleep(time.Minute)
+		want(t, "in the empty cluster", queryOf(t, m), "old")
+		rebuilt.apply(3, setQuery("new"))
+		want(t, "after a first query", queryOf(t, m), "new old")
+		time.Sleep(2 * time.Hour)
+		want(t, "when no restore has come", queryOf(t, m), "new")
+	})
 }

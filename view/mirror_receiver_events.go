@@ -8,6 +8,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/internal/notify"
 	"consul.internal/model/changefeed"
+	"consul.internal/model/query"
 )
 
 // handle applies an event from the server and returns any entries that exceed the budget. An
@@ -47,7 +48,7 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		return nil, r.full.handle(session, e, asOf)
 	}
 	if session.noQueries && e.Subject == noQueriesSubject() {
-		e.Subject = QueriesSubject()
+		e.Subject, e.Changes = QueriesSubject(), documentChanges(&changefeed.Document{Queries: &query.List{Withheld: true}})
 	}
 	en := r.entries.bySubject[e.Subject]
 	if e.Subject.Kind == KindIndex {
@@ -130,7 +131,7 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 	if (r.restore.mustKeep(en) && (now.lacks(old) || r.kept.awaitsTag(old, now))) || r.kept.awaitsReplication(en, now) {
 		en.actual = now
 		r.kept.keep(en)
-		return r.zones.listNew(en), nil
+		return append(r.zones.listNew(en), r.queries.listNew(en)...), nil
 	}
 	if r.awaitsReturn(en, old, now) {
 		return nil, nil

@@ -99,6 +99,9 @@ func (w *restoreWindow) inherited(e *entry) bool {
 // A remaining service resolver does not count as content, because even an empty new cluster replicates resolvers from the primary
 // datacenter.
 func (v *value) lacks(old *value) bool {
+	if list := queriesOf(v.document); list != nil && old != nil {
+		return list.WithMissing(queriesOf(old.document)) != list
+	}
 	if v.service == nil || old == nil || old.service == nil {
 		return v.absent()
 	}

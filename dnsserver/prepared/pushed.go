@@ -3,7 +3,9 @@ package prepared
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"consul.internal/dnsserver/authdns"
@@ -26,58 +28,111 @@ type Pushed struct {
 	AtServers   *Cache
 
 	regexps query.Regexps
+
+	mu sync.Mutex
+	// last has the definitions that have answered, until a server has. Otherwise a query that passes to the servers right before an
+	// outage would have no last known answer.
+	last map[key]*query.Query
 }
 
-var errAtServers = errors.New("a server must execute the query")
+var (
+	errAtServers = errors.New("a server must execute the query")
+	errUnlisted  = fmt.Errorf("%w, if it exists", errAtServers)
+)
 
 // Execute is an authdns.Execute.
-func (p *Pushed) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns.Result, error) {
-	began := time.Now()
-	res, err := p.execute(ctx, ask)
+func (p *Pushed) Execute(ctx context.Context, ask authdns.PreparedQuery) (res authdns.Result, err error) {
+	began, k := time.Now(), key{ask.Datacenter, ask.Name}
+	list, listed := p.Views.Queries(ctx, ask.Datacenter)
+	q, err := p.find(list, ask)
+	switch {
+	case err == nil:
+		res, err = p.execute(ctx, q, ask)
+	case errors.Is(err, errUnlisted) && list != nil && !listed.Stale && p.isRemote(ask): // a local one may just have been created
+		res.Datacenter, err = ask.Datacenter, nil
+		if !list.HasBelow(ask.Name) {
+			err = fault.Because(fault.UnknownQuery, fault.Newf(fault.NotFound, "Query not found"))
+		}
+	}
 	if err == nil || errors.Is(err, fault.NotFound) {
-		p.AtServers.release(key{ask.Datacenter, ask.Name})
+		p.AtServers.release(k)
+		p.remember(k, q)
+		res.Stale, res.Parent = res.Stale || listed.Stale, len(res.Instances) == 0 && list.HasBelow(ask.Name)
 		return res, err
 	}
 	// After a failure, a server may still have the result, or the cache a last known one. But the DNS query waits only once.
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
 	if time.Since(began) > p.AtServers.cfg.FetchTimeout/2 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithCancel(ctx)
 		cancel()
 	}
-	served, failure := p.AtServers.Execute(ctx, ask)
-	if errors.Is(failure, fault.Unavailable) && !errors.Is(err, errAtServers) {
+	served, failure := p.AtServers.Execute(waiting, ask)
+	switch last := p.recall(k); {
+	case failure == nil, invalidates(failure), errors.Is(err, errUnlisted):
+		p.remember(k, nil)
+	case !errors.Is(err, errAtServers):
 		return res, err
+	case last != nil:
+		cancel()
+		if res, err := p.execute(waiting, last, ask); err == nil {
+			res.Stale = true
+			return res, nil
+		}
 	}
 	return served, failure
 }
 
-func (p *Pushed) execute(ctx context.Context, ask authdns.PreparedQuery) (res authdns.Result, _ error) {
-	list, listed := p.Views.Queries(ctx, ask.Datacenter)
-	if list == nil {
-		return res, errAtServers
+// remember sets the definition that has last answered a name. q may be nil.
+func (p *Pushed) remember(k key, q *query.Query) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if delete(p.last, k); q == nil {
+		return
 	}
-	remote := ask.Datacenter != "" && !catalog.EqualFold(ask.Datacenter, p.Datacenter)
+	if p.last == nil {
+		p.last = map[key]*query.Query{}
+	}
+	for other := range p.last {
+		if len(p.last) < p.AtServers.cfg.Names {
+			break
+		}
+		delete(p.last, other)
+	}
+	p.last[k] = q
+}
+
+func (p *Pushed) recall(k key) *query.Query {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.last[k]
+}
+
+func (p *Pushed) isRemote(ask authdns.PreparedQuery) bool {
+	return ask.Datacenter != "" && !catalog.EqualFold(ask.Datacenter, p.Datacenter)
+}
+
+// find returns the rendered definition of a query that this agent can execute. list may be nil.
+func (p *Pushed) find(list *query.List, ask authdns.PreparedQuery) (q *query.Query, err error) {
+	if list == nil {
+		return nil, errUnlisted
+	}
 	found, byID := list.Find(ask.Name)
 	switch {
-	case found == nil && (!remote || listed.Stale): // it may just have been created
-		return res, errAtServers
-	case found == nil && list.HasBelow(ask.Name):
-		return authdns.Result{Datacenter: ask.Datacenter, Parent: true}, nil
-	case found == nil:
-		return res, fault.Because(fault.UnknownQuery, fault.Newf(fault.NotFound, "Query not found"))
-	case found.AtServer, byID && found.Template.Type != "":
-		return res, errAtServers
+	case found == nil && !list.Withheld:
+		return nil, errUnlisted
+	case found == nil, found.AtServer, byID && found.Template.Type != "":
+		return nil, errAtServers
 	}
-	q := found.Query()
-	if q.IsTemplate() {
-		var err error
-		if q, err = q.Render(query.TemplateInput{Name: ask.Name, Regexps: &p.regexps}); err != nil {
-			return res, err
-		}
+	if q = found.Query(); q.IsTemplate() {
+		q, err = q.Render(query.TemplateInput{Name: ask.Name, Regexps: &p.regexps})
 	}
-	if needsCoordinates(&q.Service, remote) {
-		return res, errAtServers
+	if err == nil && needsCoordinates(&q.Service, p.isRemote(ask)) {
+		return nil, errAtServers
 	}
+	return q, err
+}
+
+func (p *Pushed) execute(ctx context.Context, q *query.Query, ask authdns.PreparedQuery) (res authdns.Result, _ error) {
 	execution := p.Views.Query(ctx, &q.Service, ask.Datacenter, p.Datacenters)
 	source := execution.Source
 	execution.Source = func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
@@ -90,12 +145,10 @@ func (p *Pushed) execute(ctx context.Context, ask authdns.PreparedQuery) (res au
 	if slices.ContainsFunc(e.Targets, func(t steer.Target) bool { return view.Refused(t.Err) }) {
 		return res, errAtServers // a server calls that datacenter with this agent's token
 	}
-	res = authdns.Result{Service: q.Service.Service, Datacenter: execution.Datacenter, Stale: listed.Stale || e.Stale}
+	res = authdns.Result{Service: q.Service.Service, Datacenter: execution.Datacenter, Stale: e.Stale}
 	res.TTL, res.HasTTL = q.DNS.Duration()
 	if len(e.Used) > 0 {
 		res.Datacenter, res.Instances = e.Used[0].Datacenter, e.Used[0].Instances
-	} else {
-		res.Parent = list.HasBelow(ask.Name)
 	}
 	res.Executed = lookups.Execution{Label: lookups.QueryLabel(q), Varying: q.IsTemplate() && (e.Registered || len(res.Instances) > 0)}
 	if e.FailedOver {

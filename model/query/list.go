@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"iter"
 	"slices"
@@ -14,7 +15,9 @@ const MaxListBytes = 256 << 10
 
 // List is what agents know of a datacenter's prepared queries. It has no secrets, and is immutable.
 type List struct {
-	Queries []Listed
+	Queries []Listed `cbor:",omitempty"`
+	// Withheld is set in place of Queries if the datacenter may have some, but does not push them.
+	Withheld bool `cbor:",omitempty"`
 }
 
 // Listed is a query without its ID, session and token.
@@ -38,7 +41,7 @@ func keyOf(id string) [16]byte {
 	return [16]byte(sum[:])
 }
 
-// ListOf returns the list of stored queries. It returns nil if there is none, or if the list would exceed MaxListBytes.
+// ListOf returns the list of stored queries. It returns nil if there is none, and withholds those that exceed MaxListBytes.
 func ListOf(all iter.Seq[*Query]) *List {
 	var list List
 	size := 0
@@ -48,7 +51,7 @@ func ListOf(all iter.Seq[*Query]) *List {
 			l.Template, l.Service, l.DNS = q.Template, q.Service, q.DNS
 		}
 		if size += l.size(); size > MaxListBytes {
-			return nil
+			return &List{Withheld: true}
 		}
 		list.Queries = append(list.Queries, l)
 	}
@@ -56,6 +59,27 @@ func ListOf(all iter.Seq[*Query]) *List {
 		return nil
 	}
 	return &list
+}
+
+// WithMissing returns l and the named queries of old that it lacks. It returns l itself if there are none. Both may be nil.
+func (l *List) WithMissing(old *List) *List {
+	if l == nil || old == nil {
+		return cmp.Or(l, old)
+	}
+	have := map[string]bool{}
+	for _, q := range l.Queries {
+		have[catalog.Fold(q.Name)] = true
+	}
+	both := slices.Clip(l.Queries)
+	for _, q := range old.Queries {
+		if !q.AtServer && !have[catalog.Fold(q.Name)] {
+			both = append(both, q)
+		}
+	}
+	if len(both) == len(l.Queries) {
+		return l
+	}
+	return &List{Queries: both}
 }
 
 // size estimates the bytes that l takes in a List.

@@ -32,8 +32,9 @@ func TestListIsBounded(t *testing.T) {
 		n      int
 		pushed bool
 	}{{small, 0, false}, {small, 1400, true}, {small, 2000, false}, {large, 1, false}} {
-		if list := ListOf(slices.Values(slices.Repeat([]*Query{c.q}, c.n))); (list != nil) != c.pushed {
-			t.Errorf("%d queries like %s are pushed: %t, want %t", c.n, c.q.Name, list != nil, c.pushed)
+		list := ListOf(slices.Values(slices.Repeat([]*Query{c.q}, c.n)))
+		if pushed := list != nil && !list.Withheld; pushed != c.pushed {
+			t.Errorf("%d queries like %s are pushed: %t, want %t", c.n, c.q.Name, pushed, c.pushed)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package datacenters
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"strings"
 
@@ -64,19 +65,14 @@ func (w *Views) loadQueryTargets(ctx context.Context, c *arrival.Change, held co
 			continue
 		}
 		for _, listed := range list.Queries {
-			q, kind := listed.Service, view.KindService
-			if q.Connect {
+			kind := view.KindService
+			if listed.Service.Connect {
 				kind = view.KindEndpoints
 			}
-			execution := w.Query(ctx, &q, dc, datacenters)
-			execution.Source = w.sourceWithoutEviction(kind)
-			if !mayReach(execution, c.Datacenter) {
-				continue
-			}
-			// The variables of a template can stand for any service. In tags and metadata they match nothing, so all targets are loaded.
-			varies := listed.Template.Type != "" && strings.Contains(q.Service, "${")
-			for _, q.Service = range drained[kind] {
-				if varies || catalog.EqualFold(q.Service, listed.Service.Service) {
+			for q := range renderings(ctx, &listed, drained[kind], datacenters) {
+				execution := w.Query(ctx, &q, dc, datacenters)
+				execution.Source = w.sourceWithoutEviction(kind)
+				if mayReach(execution, c.Datacenter) {
 					complete = hasTargets(execution.Execute(ctx).Choice) && complete
 				}
 			}
@@ -85,10 +81,36 @@ func (w *Views) loadQueryTargets(ctx context.Context, c *arrival.Change, held co
 	return complete && ctx.Err() == nil
 }
 
-// mayReach reports whether q has a failover, and may select instances of a datacenter.
+// renderings yields the forms of a query with a failover that select one of some services. The variables of a template can stand for any
+// service and any target. In tags and metadata they match nothing, so all targets are read.
+func renderings(ctx context.Context, listed *query.Listed, services []string, datacenters roster.Source) iter.Seq[query.Service] {
+	return func(yield func(query.Service) bool) {
+		q := listed.Service
+		if !q.Failover.Enabled() {
+			return
+		}
+		varies := func(text string) bool { return listed.Template.Type != "" && strings.Contains(text, "${") }
+		failovers := []query.Failover{q.Failover}
+		if slices.ContainsFunc(q.Failover.Datacenters, varies) ||
+			slices.ContainsFunc(q.Failover.Targets, func(t query.Target) bool { return varies(t.Datacenter) }) {
+			for _, dc := range datacenters(ctx).All() {
+				failovers = append(failovers, query.Failover{Datacenters: []string{dc}})
+			}
+		}
+		for _, q.Service = range services {
+			for _, q.Failover = range failovers {
+				if (varies(listed.Service.Service) || catalog.EqualFold(q.Service, listed.Service.Service)) && !yield(q) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// mayReach reports whether q may select instances of a datacenter.
 func mayReach(q *resolve.Query, dc string) bool {
 	f := &q.Failover
-	return f.Enabled() && (f.NearestN > 0 || catalog.EqualFold(q.Datacenter, dc) || len(f.Plan(q.Datacenter, []string{dc}, q.Lost)) > 0)
+	return f.NearestN > 0 || catalog.EqualFold(q.Datacenter, dc) || len(f.Plan(q.Datacenter, []string{dc}, q.Lost)) > 0
 }
 
 // hasTargets is like isSettled for a query. Nobody may ever ask for it, so a target that is lost or refused holds nothing back.

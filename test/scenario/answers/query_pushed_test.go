@@ -1,6 +1,7 @@
 package answers_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -59,4 +60,28 @@ func TestQueryFollowsItsDefinition(t *testing.T) {
 		lab.Insist(s, "1s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryDelete, Query: &query.Query{ID: id}})
 		s.Eventually(time.Second, "after the deletion", s.Answers("1s1 1c1 2s1 2c1", "q.query.dc1", "NXDOMAIN"))
 	})
+}
+
+// TestQueryPassesToServersBeforeOutage lets the definitions outgrow the list. A deleted query must not return, though.
+func TestQueryPassesToServersBeforeOutage(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{"outgrown": "NOERROR stale 10.9.0.1", "deleted": "SERVFAIL"} {
+		t.Run(name, func(t *testing.T) {
+			lab.WithSites(t, "1s1 1c1", nil, func(s *lab.Sites) {
+				s.PlaceEverywhere()
+				id := s.Prepare("1s1", "q", query.Service{Service: "web"})
+				time.Sleep(time.Second)
+				s.Expect("at first", "1c1", "q.query", "NOERROR 10.9.0.1")
+				if name == "deleted" {
+					lab.Insist(s, "1s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryDelete, Query: &query.Query{ID: id}})
+				} else {
+					s.Prepare("1s1", "large", query.Service{Service: "web", Tags: []string{strings.Repeat("t", query.MaxListBytes)}})
+				}
+				time.Sleep(time.Second)
+				s.Down("1s1")
+				time.Sleep(5 * time.Second)
+				s.Expect("without servers", "1c1", "q.query", want)
+			})
+		})
+	}
 }

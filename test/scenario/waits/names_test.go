@@ -135,17 +135,19 @@ func TestWayFoundDuringWaitMustArriveToo(t *testing.T) {
 func TestUnaskedQueryHasItsFailoverAfterTheWait(t *testing.T) {
 	withApp(t, "1s1 1c1 2s1", nil, func(s *lab.Sites, o operator) {
 		const main, rules = `,"Meta":{"role":"main"}`, `"ServiceMeta":{"role":"main"},"Failover":{"Datacenters":["dc2"]}}}`
-		for _, service := range []string{"db", "cache"} {
+		for _, service := range []string{"db", "cache", "queue"} {
 			o.place("1s1", 1, service, main)
 			o.place("1s1", 3, service, "")
 			o.place("2s1", 2, service, main)
 		}
 		o.send("1s1", `POST /v1/query {"Name":"db","Service":{"Service":"db",`+rules)
 		o.send("1s1", `POST /v1/query {"Name":"of-","Template":{"Type":"name_prefix_match"},"Service":{"Service":"${name.suffix}",`+rules)
+		o.send("1s1", `POST /v1/query {"Name":"to-","Template":{"Type":"name_prefix_match"},"Service":{"Service":"queue",`+
+			strings.Replace(rules, "dc2", "${name.suffix}", 1))
 		time.Sleep(2 * time.Minute)
 		o.run("1s1", drainW1+" -wait", 0, "3 of 3 agents")
 		s.Down("1s1", "1c1")
 		s.Up("1c1")
-		s.Expect("restarted", "1c1", "db.query of-cache.query", staleRest)
+		s.Expect("restarted", "1c1", "db.query of-cache.query to-dc2.query", staleRest)
 	})
 }
