@@ -5,7 +5,7 @@
 // passes instantly in a testing/synctest bubble.
 //
 // A stream behaves like TCP: data stays in order and is never lost, but retransmissions
-// delay it. A cut in either direction stalls the stream, since acknowledgements cannot get
+// delay it, as loss.go describes. A cut in either direction stalls the stream, since acknowledgements cannot get
 // through. Once the cut heals, data flows again at the next retransmission, subject to
 // exponential backoff. Buffers are bounded, so a slow reader blocks the writer. Half-closes,
 // resets and refused connections return the same errors as the kernel.

@@ -86,7 +86,7 @@ func (n *Net) fill(l *Line) {
 			n.fillAfter(l, excess)
 			return
 		}
-		s.at = p.arrival(l.enter(size, now).Add(n.lateness(p.link)))
+		n.transmit(p, s, l.enter(size, now))
 		p.moved.wake()
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 		if p.unsent() != nil {

@@ -185,7 +185,7 @@ func (n *Net) Retransmit() (waited bool) {
 				s.at = soon
 			}
 		}
-		p.last, waited = soon, true
+		p.last, p.repaired, waited = soon, time.Time{}, true
 		p.moved.wake()
 	}
 	return waited

@@ -25,9 +25,6 @@ const (
 	minRTO = 200 * time.Millisecond
 	// maxRTO is Linux's largest retransmission timeout.
 	maxRTO = 120 * time.Second
-	// mostLosses caps the consecutive losses of one segment. At 50 % loss, eight in a row happen
-	// less than once in 250 and already cost 51 s.
-	mostLosses = 8
 )
 
 // pair is one direction between two hosts.
@@ -120,23 +117,6 @@ func (r Rule) latency(chance *rand.PCG) time.Duration {
 	d := r.Delay
 	if r.Jitter > 0 {
 		d += time.Duration(rand.New(chance).Int64N(int64(r.Jitter) + 1))
-	}
-	return d
-}
-
-// lateness returns how long a segment takes one way, with the retransmissions that loss
-// causes.
-func (n *Net) lateness(p pair) time.Duration {
-	r, l := n.rule(p), n.link(p)
-	d := r.latency(&l.streams)
-	if r.Loss <= 0 {
-		return d
-	}
-	rto := minRTO + r.Delay + n.rule(p.back()).Delay
-	for i := 0; i < mostLosses && happens(&l.streams, r.Loss); i++ {
-		d += rto
-		rto = min(2*rto, maxRTO)
-		l.count.Retransmits++
 	}
 	return d
 }

@@ -34,6 +34,9 @@ type segment struct {
 	end  ending
 	sent time.Time
 	at   time.Time // arrival time; zero while stalled or waiting for a Line
+	// These are set when the segment leaves the sender.
+	latency time.Duration
+	repair  repair
 }
 
 // pipe is one direction of a stream. Everything in it is guarded by Net.mu.
@@ -46,6 +49,8 @@ type pipe struct {
 	retry time.Time // after a cut, nothing leaves the sender before this retransmission
 	deaf  bool      // the reader has closed, so further data is discarded
 	lost  bool      // see Net.Strand
+	// repaired is when the last lost segment is sent successfully.
+	repaired time.Time
 	// moved is shared by both directions of the stream, because a blocked writer waits both for
 	// space in this pipe and for a close on the reverse pipe.
 	moved *signal
@@ -65,7 +70,7 @@ func (n *Net) send(p *pipe, s segment) {
 	s.sent = now
 	line := n.rule(p.link).Line
 	if line == nil && !n.held(p) {
-		s.at = p.arrival(now.Add(n.lateness(p.link)))
+		n.transmit(p, &s, now)
 	}
 	p.queue = append(p.queue, s)
 	if line != nil {
@@ -107,7 +112,7 @@ func (n *Net) release(p *pipe, now time.Time) {
 			beat = nextRetry(s.sent, now)
 			p.retry = beat
 		}
-		s.at = p.arrival(beat.Add(n.lateness(p.link)))
+		n.transmit(p, s, beat)
 	}
 	if !beat.IsZero() {
 		p.moved.wake()
