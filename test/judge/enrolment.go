@@ -131,8 +131,14 @@ func (w *world) enrolSite() {
 	if len(w.runningExtras()) >= maxExtras {
 		return
 	}
+	x, invitation := w.newExtraSite()
+	w.enrolMeanwhile([]*extra{x}, nil, invitation)
+}
+
+// newExtraSite connects the first server of a datacenter or a branch, and returns the request for its invitation.
+func (w *world) newExtraSite() (*extra, object) {
 	x := w.newExtra(pick(w.random, []trust.Role{trust.NewDatacenter, trust.NewBranch}), pick(w.random, w.clients(w.anyTrusted())))
-	w.enrolMeanwhile([]*extra{x}, nil, object{"Role": x.role, "Site": x.site(), "Services": []string{extraService}})
+	return x, object{"Role": x.role, "Site": x.site(), "Services": []string{extraService}}
 }
 
 // enrolMeanwhile lets machines enrol with a code while the round goes on. Without one, it first creates the invitation.

@@ -168,6 +168,7 @@ func lifeKinds() []kind {
 		{"token set by command", episode, 1, unenrolled, whole(setTokenByCommand)},
 		{"client copied", episode, 1, unenrolled, whole(copyClient)},
 		{"check fails behind a firewall", episode, 1, nil, whole(failBehindFirewall)},
+		{"enrolment of a site abandoned", episode, 2, unaskedEnrolled, whole((*world).abandonSite)},
 		{"client removed during a wait", episode, 1, unwaited, whole((*world).removeDuringWait)},
 	}
 }
@@ -229,6 +230,18 @@ func rareKinds() []string {
 		majorityLost, recoveryAbandoned, recoveryDrill,
 		addressesExchanged, replacementsWait, clientChangesSite, serverBecomesClient,
 		addressReused, neighboursExchange, clientRepointed, onlyServerLeaves, "gossip key rotated",
+	}
+}
+
+// seldomKinds names the episodes that chance gives to fewer than 1 in 40 seeds, mostly because few layouts fit them. A long run would
+// often miss one of them, so they take turns.
+func seldomKinds() []string {
+	return []string{
+		"gossip key rotated", "both targets lost", "restart without the primary", "datacenter flaps", "link stays broken", "link flaps",
+		"server without a DNS token", "datacenter forgotten", "long time off", "cut of weeks", "two survivors recovered",
+		"all servers recovered", "lost server returns with newer data", "recovery beside a majority", "fast clock corrected",
+		"upgraded server leads", clientChangesCluster, datacenterMistaken, "token set by command", "client copied",
+		"check fails behind a firewall", "enrolment of a site abandoned", "client removed during a wait",
 	}
 }
 

@@ -9,9 +9,13 @@ import (
 const queryOutage = "outage"
 
 // DrawMixed returns the plan of a seed of "make simulate". A quarter of the seeds have longRounds rounds, and the others are short.
+// Every eighth seed has the next of seldomKinds as its event.
 func DrawMixed(seed uint64, longRounds int) Plan {
-	if seed%4 == 0 {
+	switch seldom := seldomKinds(); {
+	case seed%4 == 0:
 		return Draw(seed, longRounds)
+	case seed%8 == 7:
+		return drawAround(seed, []string{seldom[seed/8%uint64(len(seldom))]})
 	}
 	return DrawShort(seed)
 }
@@ -19,8 +23,13 @@ func DrawMixed(seed uint64, longRounds int) Plan {
 // DrawShort returns a plan that starts close to a rare event. It has a small layout, and one round of overlapping steps. The event is
 // among those, or has a second round if it is an episode. A last round shows whether the cluster still survives an ordinary episode.
 func DrawShort(seed uint64) Plan {
+	return drawAround(seed, append(rareKinds(), queryOutage, queryOutage, queryOutage))
+}
+
+// drawAround returns a short plan with one of some events.
+func drawAround(seed uint64, events []string) Plan {
 	r := rand.New(rand.NewPCG(seed, 2))
-	event, _ := kindNamed(pick(r, append(rareKinds(), queryOutage, queryOutage, queryOutage)))
+	event, _ := kindNamed(pick(r, events))
 	p := Plan{Seed: seed, Layout: drawSmallLayout(r, func(l *Layout) bool { return event.fits(l) && (l.Asked || event.name != queryOutage) })}
 	p.drawReaders()
 	overlapping := slices.DeleteFunc(weighted(kinds(), &p.Layout), func(k kind) bool { return k.class == episode })

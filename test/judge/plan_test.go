@@ -34,6 +34,30 @@ func TestPlansAreData(t *testing.T) {
 	}
 }
 
+// TestLongRunsHaveEveryStep draws as many seeds as two hours of "make simulate" run. Add a step that it misses to seldomKinds.
+func TestLongRunsHaveEveryStep(t *testing.T) {
+	const seeds = 240
+	for _, first := range []uint64{1, 1240000, 1251000, 1252000} {
+		drawn := map[string]bool{}
+		for seed := first; seed < first+seeds; seed++ {
+			p := DrawMixed(seed, 10)
+			if err := p.check(); err != nil {
+				t.Fatalf("%v: %s", err, p)
+			}
+			for _, r := range p.Rounds {
+				for _, s := range r.Steps {
+					drawn[s.Kind] = true
+				}
+			}
+		}
+		for _, k := range allKinds() {
+			if !drawn[k.name] {
+				t.Errorf("none of %d seeds from %d on has the step %q", seeds, first, k.name)
+			}
+		}
+	}
+}
+
 func TestMostPlansAreEnrolled(t *testing.T) {
 	const seeds = 300
 	enrolled := 0

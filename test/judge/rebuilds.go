@@ -31,7 +31,10 @@ func (w *world) recovery(m *machine) identity.Recovery {
 		return r
 	}
 	others := w.where(func(s *machine) bool { return s.Server && s.DC != m.DC && !w.linked(s) })
-	for _, x := range w.runningExtras() {
+	// A revoked site has lost touch with the other sites, so it cannot introduce them to the new server.
+	extras := w.runningExtras()
+	slices.SortStableFunc(extras, func(a, b *extra) int { return min(a.revokedIn, 1) - min(b.revokedIn, 1) })
+	for _, x := range extras {
 		if x.role == trust.NewDatacenter && len(others) == 0 {
 			others = append(others, x.machine)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"consul.internal/model/condition"
 	"consul.internal/test/judge/model"
 )
 
@@ -21,7 +22,12 @@ type status struct {
 		Datacenter string
 		Up         bool
 	}
-	Problems []struct{ Text string }
+	Problems []problem
+}
+
+type problem struct {
+	Code             condition.Code
+	Datacenter, Text string
 }
 
 func (w *world) status(dc model.Datacenter) (s status) {
@@ -30,7 +36,11 @@ func (w *world) status(dc model.Datacenter) (s status) {
 }
 
 func (s status) mentions(text string) bool {
-	return slices.ContainsFunc(s.Problems, func(p struct{ Text string }) bool { return strings.Contains(p.Text, text) })
+	return slices.ContainsFunc(s.Problems, func(p problem) bool { return strings.Contains(p.Text, text) })
+}
+
+func (s status) reports(code condition.Code, dc string) bool {
+	return slices.ContainsFunc(s.Problems, func(p problem) bool { return p.Code == code && p.Datacenter == dc })
 }
 
 // report is a file of uncopied changes.

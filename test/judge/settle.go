@@ -60,6 +60,7 @@ func (w *world) settle() {
 	w.by(Serials, healed+followLimit, w.serialsAreRight)
 	w.by(Addresses, healed+followLimit, w.catalogsHaveMachines)
 	w.by(Addresses, healed+poolLimit, w.poolHasServers)
+	w.settleMissingSites()
 	w.by(Status, max(healed+2*followLimit, w.now()+followLimit), w.statusIsRight)
 	for dc := range w.layout.datacenters() {
 		w.by(Stillness, w.now(), func() error { return w.hasOneHistory(dc) })
@@ -197,7 +198,7 @@ func (w *world) statusIsRight() error {
 		switch problems := w.status(dc).Problems; {
 		case w.zoneless[dc] && dc != w.primary && z != nil && len(problems) == 0:
 			return fmt.Errorf("%s cannot copy the DNS zones, and reports no problem", dc)
-		case slices.ContainsFunc(problems, func(p struct{ Text string }) bool { return !w.outlastsRound(p.Text) }):
+		case slices.ContainsFunc(problems, func(p problem) bool { return !w.outlastsRound(p.Text) }):
 			return fmt.Errorf("%s still reports %v", dc, problems)
 		}
 	}
