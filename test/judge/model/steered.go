@@ -271,7 +271,10 @@ func (t *trial) further(x *target, d *division, home knowledge) []knowledge {
 	if x.further[key] != nil {
 		return x.further[key]
 	}
-	options := t.variants(x, d, t.options(x))
+	alike := func(a, b knowledge) bool { // only the policies of the first target count
+		return a.unknown == b.unknown && a.exemption == b.exemption && slices.Equal(a.members, b.members) && slices.Equal(a.drains, b.drains)
+	}
+	options := t.variants(x, d, slices.CompactFunc(slices.Clone(t.options(x)), alike))
 	if !t.calm() && empty(t.partOf(x)) {
 		type kind struct {
 			spills  [2]bool

@@ -2,6 +2,7 @@ package model
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -258,6 +259,33 @@ func TestLegBelowThresholdMayCount(t *testing.T) {
 		s.answers(at, web, "31 32 stale")
 		if found := Judge(&s.Record).Violations; (len(found) == 0) != right {
 			t.Errorf("the answer at %v s has the violations %v, want it to be right: %t", at, found, right)
+		}
+	}
+}
+
+// TestBatchWithManyDifferences has a batch that changes all instances, drains and policies of a failover target, as one after a restore
+// does. Each answer weighs the states within that batch for as long as the target is cut off, so their number must stay small.
+func TestBatchWithManyDifferences(t *testing.T) {
+	const mostSteps = 5000 // all subsets of the differences make 65,536 states
+	web := Name{Text: "web", Mode: Steered, Targets: []Target{{DC: dc1, Service: "web"}, {DC: dc2, Service: "web"}, {DC: dc3, Service: "web"}}}
+	for text, right := range map[string]bool{"31": true, "21 stale": true, "21 22 stale": true, "21 21 stale": false, "26 stale": false} {
+		s := newStory()
+		s.steers(0, dc1, "a-", &Policy{Failover: &[]string{"dc2", "dc3"}})
+		s.steers(0, dc3, "a+", nil)
+		for i, members := range []string{"a+ a- a- a- a-", "a- a+ am am am"} {
+			until := second(float64(10 + 90*i))
+			c := s.steers(float64(29*i), dc2, members, &Policy{}, Drain{Zone: "b", Until: until}, Drain{Zone: "c", Until: until})
+			c.Batch, c.Policies[AllServices] = i > 0, &Policy{}
+			for n := range c.Members["web"] {
+				c.Members["web"][n].Node = fmt.Sprint("node", n)
+			}
+		}
+		s.cut(30, s2)
+		s.answers(36, web, text)
+		v := Judge(&s.Record)
+		if (len(v.Violations) == 0) != right || v.judge.steps > mostSteps {
+			t.Errorf("%q has the violations %v after %d steps, want it to be right: %t, after at most %d", text, v.Violations, v.judge.steps,
+				right, mostSteps)
 		}
 	}
 }

@@ -148,7 +148,7 @@ func (j *judge) states(of serviceIn) series[service] {
 		next := service{members: c.Members[of.name], own: c.Policies[of.name], defaults: c.Policies[AllServices]}
 		next.drains = slices.DeleteFunc(slices.Clone(c.Drains), func(d Drain) bool { return cmp.Or(d.Service, of.name) != of.name })
 		if last := s[len(s)-1].value; c.Batch && !last.equal(next) {
-			for _, partial := range last.towards(next) {
+			for _, partial := range last.towards(next, c.At) {
 				s.put(c.At, partial, service.equal)
 			}
 		}
@@ -158,10 +158,22 @@ func (j *judge) states(of serviceIn) series[service] {
 	return s
 }
 
-// towards returns the states that a batch from s to next may have passed through.
-func (s service) towards(next service) (all []service) {
+// towards returns the states that a batch from s to next may have passed through at a time. Their number doubles with each difference,
+// and after a restore nearly everything differs. So the states leave out the drains that have ended, and a new instance on a node
+// replaces the former one.
+func (s service) towards(next service, at time.Duration) (all []service) {
+	running := func(drains []Drain) []Drain {
+		return slices.DeleteFunc(slices.Clone(drains), func(d Drain) bool { return d.Until <= at })
+	}
+	allDrains := blends(running(s.drains), running(next.drains))
 	for _, members := range blends(s.members, next.members) {
-		for _, drains := range blends(s.drains, next.drains) {
+		crowded := func(m Member) bool {
+			return onNode(members, m.Node) > max(onNode(s.members, m.Node), onNode(next.members, m.Node))
+		}
+		if slices.ContainsFunc(members, crowded) {
+			continue
+		}
+		for _, drains := range allDrains {
 			for _, own := range slices.Compact([]*Policy{s.own, next.own}) {
 				for _, defaults := range slices.Compact([]*Policy{s.defaults, next.defaults}) {
 					all = append(all, service{members, drains, own, defaults})
@@ -170,6 +182,16 @@ func (s service) towards(next service) (all []service) {
 		}
 	}
 	return all
+}
+
+// onNode counts the members on a node.
+func onNode(members []Member, node string) (n int) {
+	for _, m := range members {
+		if m.Node == node {
+			n++
+		}
+	}
+	return n
 }
 
 // blends returns the lists that have what a and b share, and any part of the rest.
