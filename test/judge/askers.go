@@ -103,25 +103,28 @@ func between(random *rand.Rand, least, most time.Duration) time.Duration {
 // ask records an agent's answer for a name. After a SERVFAIL it asks once more, at the time by which R3 promises an answer.
 func (w *world) ask(ctx context.Context, wg *sync.WaitGroup, m *machine, name *model.Name) {
 	again := w.now() + model.SecondLookup
-	if failed := w.askOnce(ctx, m, name); failed && !name.HTTP {
+	a := w.askOnce(ctx, m, model.Answer{Name: name})
+	w.measureSpell(ctx, wg, m, a)
+	if a.Failed && !name.HTTP {
 		wg.Go(func() {
 			if w.rest(ctx, again-w.now()) {
-				w.askOnce(ctx, m, name)
+				w.askOnce(ctx, m, model.Answer{Name: name})
 			}
 		})
 	}
 }
 
-// askOnce records one answer, unless the agent is stopped or gets another token meanwhile.
-func (w *world) askOnce(ctx context.Context, m *machine, name *model.Name) (failed bool) {
+// askOnce fills in the answer for a.Name. It records the answer, unless the agent is stopped or gets another token meanwhile.
+func (w *world) askOnce(ctx context.Context, m *machine, a model.Answer) *model.Answer {
+	name := a.Name
 	w.mu.Lock()
 	agent, frozen, token := m.agent, m.frozen, m.token
 	judged := agent != nil && !frozen && w.judges(m, name)
 	w.mu.Unlock()
 	if !judged {
-		return false
+		return &a
 	}
-	a := model.Answer{Agent: m.index, Name: name, Asked: w.now()}
+	a.Agent, a.Asked = m.index, w.now()
 	var err error
 	if name.HTTP && w.layout.Enrolled {
 		err = execute(ctx, agent, agent.Identity().Secrets().DNS, &a)
@@ -144,7 +147,7 @@ func (w *world) askOnce(ctx context.Context, m *machine, name *model.Name) (fail
 		}
 		w.record.Answers = append(w.record.Answers, a)
 	}
-	return a.Failed
+	return &a
 }
 
 func invalidReply(m *machine, a *model.Answer, err error) string {

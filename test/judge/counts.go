@@ -36,6 +36,7 @@ type Counts struct {
 	Exempted map[model.Exemption]int
 	// ExemptedRuns counts the runs that have used it.
 	ExemptedRuns map[model.Exemption]int
+	Lossy        Rates
 }
 
 func (w *world) count(table *map[string]int, key string) {
@@ -78,6 +79,7 @@ func (w *world) countRare(e zapcore.Entry) error {
 func (c *Counts) Add(o Counts) {
 	c.Seeds += o.Seeds
 	c.Time += o.Time
+	c.Lossy.add(o.Lossy)
 	c.ExemptedRuns = sum(c.ExemptedRuns, o.ExemptedRuns)
 	c.Steps, c.Faults, c.Commands = sum(c.Steps, o.Steps), sum(c.Faults, o.Faults), sum(c.Commands, o.Commands)
 	c.Outside, c.Exempted = sum(c.Outside, o.Outside), sum(c.Exempted, o.Exempted)

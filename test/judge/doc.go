@@ -15,6 +15,7 @@
 // In three quarters of the plans the code of "consul init" and "consul enroll" builds the cluster (founding.go). Its servers are then
 // replaced and revoked (life.go), its sites are rebuilt (rebuilds.go), and former servers are switched on again (formers.go). Extra
 // machines (asides.go) enrol and are revoked during the faults, and the root is replaced (enrolment.go, enrolment_check.go).
+// The status must report a site that an unfinished command has left without a server (missing_sites.go).
 //
 // Three episodes stage accidents that chance would not reach. One of three servers starts from any earlier image of its machine
 // (images.go). Client agents leave and return while their servers restart (reboots.go). A site misses a new root, and first meets a
@@ -32,6 +33,7 @@
 // neighbour_steps.go). Five others take ordinary steps that must give no wrong answer, such as the leave of an only server (slips.go).
 //
 // A third of the plans with several datacenters give one of them a far or a narrow uplink, and begin with calls across it (paths.go).
+// views.go measures how long the names across it are stale, and rates.go has the limits for the sum of all runs.
 //
 // Some writers rename objects and move nodes under running drains (renames.go). Two programs in each datacenter contend for a lock
 // (locks.go, locks_check.go), and others race for a key or block on a prefix (keys.go). The states of a datacenter's servers are compared

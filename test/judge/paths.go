@@ -24,7 +24,7 @@ const (
 	lostLine = "a datacenter is lost"
 
 	largeValue = 500_000 // bytes
-	// The episode makes farWrites small writes on a far path, of which 1 in 100 may fail.
+	// The episode makes farWrites small writes on a far path.
 	farWrites  = 200
 	writePause = 200 * time.Millisecond
 )
@@ -45,22 +45,6 @@ func (l *Layout) farRoundTrip() time.Duration {
 // isTransit reports whether links lead through a datacenter. Calls between two others would cross its uplink twice, which G18 does
 // not cover.
 func (l *Layout) isTransit(dc model.Datacenter) bool { return linked(l) && three(l) && dc == l.Hub }
-
-// lagging returns the datacenters across the uplink whose names a machine holds as stale at this instant. A prepared query also depends
-// on the servers that may have executed it. The caller holds w.mu.
-func (w *world) lagging(m *machine, name *model.Name) (stale [model.Datacenters]bool) {
-	for _, other := range w.machines {
-		decides := other == m || (name.Query && other.Server && other.DC == m.DC)
-		if !decides || other.agent == nil || other.frozen || !hasUplink(w.layout) {
-			continue
-		}
-		for dc := range w.layout.datacenters() {
-			status := other.agent.Views.Status(dc.String())
-			stale[dc] = stale[dc] || (status.Heard && status.Stale)
-		}
-	}
-	return stale
-}
 
 // pathKinds lists the episode with which a plan with an uplink begins.
 func pathKinds() []kind { return []kind{{pathUsed, episode, 1, hasUplink, whole((*world).usePath)}} }
@@ -126,7 +110,8 @@ func (w *world) usePath() {
 	if len(w.layout.Far) > 0 {
 		w.askNewQuery(m, to)
 		failed := w.writeDuring(m, to, func() { time.Sleep(farWrites * writePause) })
-		if 100*len(failed) > farWrites {
+		w.countWrites(farWrites, len(failed))
+		if len(failed) > writesInSpell() {
 			w.abort(G18, "%d of %d forwarded writes have failed on a far path, such as: %v", len(failed), farWrites, failed[0])
 		}
 	} else {

@@ -62,6 +62,7 @@ func Run(t *testing.T, opts Options) Result {
 	c := w.counts
 	c.Seeds, c.Time, c.Forms, c.Rules = 1, w.ended, forms(w.record.Answers), sum(c.Rules, verdict.Judged)
 	c.Exempted = sum(c.Exempted, verdict.Exempted)
+	c.Lossy.Answers, c.Lossy.Stale = verdict.Lossy.Answers, verdict.Lossy.Stale
 	for e := range c.Exempted {
 		c.ExemptedRuns = sum(c.ExemptedRuns, map[model.Exemption]int{e: 1})
 	}
@@ -118,6 +119,9 @@ func (w *world) run() {
 	defer endPlain()
 	if w.layout.Asked {
 		w.startWorkload(ctx, &users)
+		if hasUplink(w.layout) {
+			users.Go(func() { w.watchViews(ctx) })
+		}
 		w.startAskers(plain, &users)
 	}
 	if w.layout.Steered {

@@ -91,6 +91,7 @@ type world struct {
 	serials    serials
 	sourced    uint32 // the serial of copiedZone at its source
 	record     model.Record
+	repeated   map[repetition]bool
 	events     []model.Event
 	failures   []Failure
 
@@ -221,6 +222,7 @@ func (w *world) connect() {
 			w.paths[a][b].Delay = max(milliseconds(places[a]-places[b]).Abs(), lanDelay)
 		}
 	}
+	w.repeated = map[repetition]bool{}
 	w.shapeUplink()
 	w.net.SetDefault(memnet.Rule{Delay: lanDelay})
 	for _, m := range w.machines {

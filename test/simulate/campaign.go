@@ -71,6 +71,10 @@ func (c *campaign) run(ctx context.Context, plans iter.Seq[judge.Plan]) error {
 	}
 	c.say("%d runs in %v of CPU time, which is %.0f in an hour. The guard has repeated %d.", c.runs, c.cpu.Round(time.Second),
 		float64(c.runs)/max(c.cpu, time.Second).Hours(), c.repeated)
+	if c.counts.Lossy != (judge.Rates{}) {
+		c.say("%s", c.counts.Lossy)
+		err = errors.Join(err, c.counts.Lossy.Check())
+	}
 	c.say("The product has failed in %d, and the simulation itself in %d.", c.product, c.own)
 	if missing := c.counts.Unreached(); c.plan == "" && c.counts.Time >= longRun && len(missing) > 0 {
 		err = errors.Join(err, fmt.Errorf("the seeds have never reached: %q", missing))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -76,5 +77,30 @@ func TestFailureOnThreads(t *testing.T) {
 	if err == nil || errRead != nil || shrunk.Steps() != 1 || shrunk.Schedule%3 != 1 || filepath.Dir(file) != filepath.Join(o.out, "plans") ||
 		!strings.Contains(output, "The product has failed in 1, and the simulation itself in 0.") {
 		t.Errorf("the campaign ended with %v and the plan %s:\n%s", errors.Join(err, errRead), shrunk, output)
+	}
+}
+
+// TestRatesSpanAllSeeds has runs of which one alone exceeds both rates.
+func TestRatesSpanAllSeeds(t *testing.T) {
+	for _, c := range []struct {
+		others judge.Rates
+		want   string
+	}{
+		{judge.Rates{Answers: 1000, Stale: 22, Writes: 200}, ""},
+		{judge.Rates{Answers: 1000, Stale: 30, Writes: 200}, "answers across a lossy path are stale"},
+		{judge.Rates{Answers: 1000, Writes: 200, Failed: 2}, "forwarded writes"},
+	} {
+		run := campaign{options: options{seed: 1, seeds: 50, schedules: 1, guard: 100, jobs: 1}, output: io.Discard}
+		run.runner = func(_ context.Context, p judge.Plan, _ simrun.Detail) (simrun.Outcome, error) {
+			out := simrun.Outcome{Plan: p}
+			if out.Counts.Lossy = c.others; p.Seed == 1 {
+				out.Counts.Lossy = judge.Rates{Answers: 1000, Stale: 200, Writes: 200, Failed: 26}
+			}
+			return out, nil
+		}
+		err := run.run(t.Context(), run.plans(nil))
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("with %+v in the other runs, the error is %v, want %q", c.others, err, c.want)
+		}
 	}
 }

@@ -151,11 +151,13 @@ func (t *trial) lost(x *target) *Violation {
 	return nil
 }
 
-// outlived reports whether the agent answered from a when b had long been unreachable, as it still is.
+// outlived reports whether the agent answered from a when b had long been unreachable, as it still is, and whether it has met no server
+// with newer names of b.
 func (t *trial) outlived(a, b *target) bool {
 	shown, ok := t.memory.shown[a.Target]
+	long := shown - surely - t.delay(b)
 	return ok && !a.forgotten && !a.history.some(shown-a.fresh, t.Done, empty) && t.self.starts.at(t.Done).from < shown &&
-		holds(t.self.reach[b.DC], unreachable, shown-surely-t.delay(b), t.Done)
+		holds(t.self.reach[b.DC], unreachable, long, t.Done) && t.self.offered[b.DC].at(t.Done).value <= long
 }
 
 // passedOver checks that each target may be left out: it is empty, lost or unknown.

@@ -15,6 +15,7 @@ const (
 	Astray             Exemption = "an agent knows no address of a server"
 	AwaitedRestore     Exemption = "a cluster awaits its restore"
 	DatacenterGone     Exemption = "a datacenter has left or was removed"
+	DelayedFetch       Exemption = "lost or queued packets delay a new name"
 	EmptiedName        Exemption = "a name has lost its instances"
 	ExecutionByLeader  Exemption = "an execution over HTTP needs a leader"
 	FarQuery           Exemption = "a far prepared query has no result yet"
@@ -25,6 +26,7 @@ const (
 	LateCommit         Exemption = "a new leader commits a former \"alive\""
 	LaterState         Exemption = "a later state after a repair"
 	Leaving            Exemption = "an agent leaves"
+	MissedChanges      Exemption = "a narrow line carries missed changes"
 	MovedServer        Exemption = "a moved server is unknown"
 	NameTaken          Exemption = "a predecessor holds a server's name"
 	NewDisk            Exemption = "a new disk or DNS token"
@@ -46,6 +48,7 @@ const (
 	TokenRefused       Exemption = "a DNS token is refused"
 	TokenUnchecked     Exemption = "a DNS token cannot be checked"
 	TriedFailover      Exemption = "a failover is tried for a local token"
+	UncopiedName       Exemption = "a first lookup must cross the path"
 	UnknownAge         Exemption = "a restart hides the age of a name"
 	UnknownTarget      Exemption = "a target is unknown"
 	UnsavedName        Exemption = "a crash takes a new name"
@@ -131,6 +134,11 @@ func AnswerExemptions() []Terms {
 			"one has left. The limit begins when a datacenter that has left can join again.",
 		Permit: "docs/reference/federation.md: a leave and consul federation forget end a datacenter. G11 gives the limit.",
 	}, {
+		Name: DelayedFetch, Limit: FarUplink().Spell,
+		Condition: "A name fails again after its first lookup, and packets of a server on the way were lost or queued in the last two " +
+			"seconds. On a narrow path, the limit is five seconds.",
+		Permit: "The stated limits of R3 for a first lookup.",
+	}, {
 		Name: EmptiedName, Until: "a server can be reached",
 		Condition: "A known name fails, and has had no healthy instance at some time since the agent heard of it.",
 		Permit:    "R1: not knowing is SERVFAIL.",
@@ -140,7 +148,8 @@ func AnswerExemptions() []Terms {
 		Permit:    "G2 holds for DNS. docs/reference/api.md: the default consistency needs a leader.",
 	}, {
 		Name: FarQuery, Limit: SecondLookup,
-		Condition: "A prepared query of another datacenter fails at an agent that has no result of it, and the round trip exceeds the wait.",
+		Condition: "A prepared query of another datacenter fails at an agent that has no result of it, and the round trip exceeds the " +
+			"wait or is delayed.",
 		Permit: "G1 ends the wait, and G3 begins after the first query. docs/reference/queries.md: a DNS query waits 470 ms, and the " +
 			"request finishes in the background.",
 	}, {
@@ -171,6 +180,10 @@ func AnswerExemptions() []Terms {
 		Name: Leaving, Limit: recoveryLimit,
 		Condition: "An agent that leaves or has lost its address is missing or down. Such a server is no source, relay or witness.",
 		Permit:    "docs/reference/cluster.md: a leave removes the node from the catalog and the pool before the agent stops.",
+	}, {
+		Name: MissedChanges, Until: "the line has had five seconds without a queue, or has had a queue for as long as the outage lasted",
+		Condition: "Names that cross a narrow path are still stale after an outage.",
+		Permit:    "The stated limit of R2, R3 and G18.",
 	}, {
 		Name: MovedServer, Limit: recoveryLimit,
 		Condition: "A server that has moved while its gossip port was blocked is no source. The limit begins when the port is open.",
@@ -231,9 +244,9 @@ func AnswerExemptions() []Terms {
 		Condition: "A list of the steered port is marked as stale, and that would be right for another of its names.",
 		Permit:    "R3 holds for each name. docs/reference/api.md: the mark is a header of the whole reply.",
 	}, {
-		Name: StaleAbsence, Limit: staleLimit,
+		Name: StaleAbsence, Limit: FarUplink().Spell,
 		Condition: "A name without instances fails while the agent holds a far or narrow datacenter as stale. It counts as a stale answer.",
-		Permit: "R3 lets a name be stale for five seconds. docs/concepts/outages.md: a name that does not exist is then SERVFAIL in a " +
+		Permit: "R3 and its stated limit let a name be stale. docs/concepts/outages.md: a name that does not exist is then SERVFAIL in a " +
 			"remote datacenter, which may have registered it since.",
 	}, {
 		Name: StrandedServers, Until: "the operator has run consul join -wan, which the run demands that the status names",
@@ -263,6 +276,10 @@ func AnswerExemptions() []Terms {
 		Name: TriedFailover, Until: "the name must be current for other tokens",
 		Condition: "A read with a local token has no instances, and is stale or fails while the name's failover may be stale.",
 		Permit:    "R3 asks for a server that can be reached. docs/reference/api.md: the status is 503 where DNS answers SERVFAIL.",
+	}, {
+		Name: UncopiedName, Limit: SecondLookup,
+		Condition: "A first lookup fails, neither the agent nor its server has the name, and the round trip is too long or delayed.",
+		Permit:    "The stated limits of R3 for a first lookup.",
 	}, {
 		Name: UnknownAge, Until: "a server can be reached",
 		Condition: "A name with MaxStale fails before that time, because the agent has restarted since it heard of the name.",

@@ -67,6 +67,15 @@ func exemptionPairs() map[Exemption][]pair {
 		a := s.says(at, remote)
 		a.Failed, a.Lagging[dc2] = true, stale
 	}
+	// catchesUp cuts the narrow dc2 off until 60 s, and then fills the line.
+	catchesUp := func(s *story, cut, full, asked float64) {
+		s.Uplinks[dc2] = NarrowUplink()
+		s.cut(cut, s2)
+		s.cut(60)
+		s.sees(cut+2, 90)
+		s.delays(60, full, false)
+		s.says(asked, remote, in2).Stale = true
+	}
 	// held lets dc1 hold dc2 from 30 s on.
 	held := func(s *story) {
 		s.says(20, failover, in2)
@@ -123,11 +132,55 @@ func exemptionPairs() map[Exemption][]pair {
 			s.Uplinks[dc2] = FarUplink()
 			s.says(30, []*Name{query, remote}[int(x)]).Failed = true
 		}}},
-		StaleAbsence: {{35, 35.1, func(s *story, x float64) {
+		UncopiedName: {{1, 0, func(s *story, x float64) { // the copy loads over a busy line
+			s.Uplinks[dc2] = NarrowUplink()
+			s.delays(29, 31, x > 0)
+			s.says(30, remote).Failed = true
+		}}, {1, 0, func(s *story, x float64) { // the line is idle
+			s.Uplinks[dc2] = NarrowUplink()
+			s.delays(29, 31, true)
+			s.Views[0].Delayed = x > 0
+			s.says(30, remote).Failed = true
+		}}, {s3, s1, func(s *story, x float64) { // the server follows the name
+			s.Uplinks[dc2] = NarrowUplink()
+			s.says(20, remote, in2).Agent = int(x)
+			s.delays(29, 31, true)
+			s.says(30, remote).Failed = true
+		}}, {28, 20, func(s *story, x float64) { // the name is newer than the copy
+			s.Uplinks[dc2] = FarUplink()
 			s.has(10, dc2, "web")
+			s.has(x, dc2, "web", 1)
+			s.says(30, remote).Failed = true
+		}}, {29, 31, func(s *story, x float64) { // an execution over HTTP asks the failover target for a name that the copy lacks
+			s.Uplinks[dc2] = FarUplink()
+			s.has(10, dc2, "web")
+			s.delays(x, 32, false)
+			s.says(30, &Name{Text: "execute", HTTP: true, Query: true, Targets: targets[:2]}).Failed = true
+		}}, {40, 10, func(s *story, x float64) { // an earlier target has instances
+			s.Uplinks[dc2] = FarUplink()
+			s.has(x, dc1, "web", 1)
+			s.delays(29, 31, true)
+			s.says(30, failover).Failed = true
+		}}},
+		DelayedFetch: {{30.5, 29.9, func(s *story, x float64) {
+			s.Uplinks[dc2] = FarUplink()
+			s.delays(29, x, false)
+			s.says(30, query).Failed = true
+			s.says(32, query).Failed = true
+		}}, {45, 45.1, func(s *story, x float64) {
+			s.Uplinks[dc2] = FarUplink()
+			s.delays(29, 60, false)
 			for _, at := range []float64{30, 32, x} {
-				lags(s, at, true)
+				s.says(at, query).Failed = true
 			}
+		}}},
+		MissedChanges: {{68.3, 68.4, func(s *story, x float64) { catchesUp(s, 40, 63, x) }}, {71.3, 71.4, func(s *story, x float64) {
+			catchesUp(s, 54, 80, x) // the line is full for longer than the outage was
+		}}},
+		StaleAbsence: {{45, 45.1, func(s *story, x float64) {
+			s.has(10, dc2, "web")
+			s.sees(30, 60)
+			lags(s, x, true)
 		}}, {1, 0, func(s *story, x float64) {
 			s.has(10, dc2, "web")
 			lags(s, 30, x > 0)

@@ -50,7 +50,9 @@ type Verdict struct {
 	// Exempted counts for each exemption the right answers that have used it.
 	Exempted   map[Exemption]int
 	Violations []Violation
-	judge      *judge
+	// Lossy is zero unless the uplink is lossy. The caller judges the share over many runs.
+	Lossy Tally
+	judge *judge
 }
 
 // Judge judges all answers of a record.
@@ -62,6 +64,7 @@ func Judge(r *Record) *Verdict {
 		wanted:   map[interest]time.Duration{},
 		services: map[serviceIn]series[service]{}, homes: homes(r), repairs: repairs(r),
 	}
+	j.delayed = surveyViews(r, j.agents)
 	v := &Verdict{Judged: map[Rule]int{}, Exempted: map[Exemption]int{}, judge: j}
 	for i := range r.Answers {
 		t, wrong := j.try(&r.Answers[i])
@@ -81,6 +84,9 @@ func Judge(r *Record) *Verdict {
 	}
 	if wrong := j.tally.violation(); wrong != nil {
 		v.Violations = append(v.Violations, *wrong)
+	}
+	if j.tally.lossy {
+		v.Lossy = j.tally.Tally
 	}
 	return v
 }
@@ -122,6 +128,7 @@ type judge struct {
 	services map[serviceIn]series[service]
 	homes    map[netip.Addr]serviceIn
 	repairs  series[int]
+	delayed  series[bool] // lost or queued packets hold up some connection
 	memories map[asked]*memory
 	agreed   map[peers]*Answer
 	reorders map[peers]*Answer          // the first answer after a new order of the datacenters

@@ -344,6 +344,22 @@ func TestJudge(t *testing.T) {
 			s.cut(46, s2, s3)
 			s.says(60, failover, ip(Datacenter(x-1), 1)).Stale = true
 		}},
+		{"newer names from a server without a leader", R2, 45, 33, func(s *story, x float64) {
+			// dc2 has a leader until x, but the others can connect to it only from 55 s on.
+			leaderless := func() {
+				m := &s.last().Machines[s2]
+				m.Leads, m.HasLeader, m.InContact = false, false, false
+			}
+			s.cut(30, s2)
+			s.cut(x, s2)
+			leaderless()
+			s.says(45, failover, in3)
+			s.cut(46, s2, s3)
+			leaderless()
+			s.cut(55, s3)
+			leaderless()
+			s.says(60, failover, in2).Stale = true
+		}},
 		{"an old answer without the mark", R3, 32, 33, func(s *story, x float64) {
 			s.cut(30, s2)
 			s.has(30, dc2, "web", 2)

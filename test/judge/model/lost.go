@@ -15,7 +15,7 @@ func (c *circumstances) mayBeLost(dc Datacenter, at time.Duration) bool {
 	if sp := c.hasServers.at(at); !sp.value {
 		at = min(at, sp.from+fresh+verdictSlack) // the agent keeps its last verdict
 	}
-	if c.hasSlept(at) {
+	if c.hasSlept(at) || c.mayBeLostOnPath(dc, at) {
 		return true
 	}
 	// The datacenter counts if it was current for long enough, and has not been out of reach for lostAfter since.

@@ -4,6 +4,16 @@ import (
 	"testing"
 )
 
+// sees adds the client's view of dc2, which is stale between two times. The calls must be in the order of time.
+func (s *story) sees(from, to float64) {
+	s.Views = append(s.Views, View{At: second(from), Agent: client, Stale: [Datacenters]bool{dc2: true}}, View{At: second(to), Agent: client})
+}
+
+// delays holds up a connection of the server of dc1 between two times. With loading, that server has no full copy of dc2 meanwhile.
+func (s *story) delays(from, to float64, loading bool) {
+	s.Views = append(s.Views, View{At: second(from), Agent: s1, Delayed: true, Uncopied: [Datacenters]bool{dc2: loading}}, View{At: second(to)})
+}
+
 // TestUplinks has pairs of stories on both sides of each limit for a far or a narrow dc2.
 func TestUplinks(t *testing.T) {
 	remote := &Name{Text: "remote", Targets: []Target{{DC: dc2, Service: "web"}}}
@@ -22,16 +32,40 @@ func TestUplinks(t *testing.T) {
 		s.answers(30+x, name, "21 stale")
 	}
 	staleFor := func(s *story, x float64) {
-		for _, at := range []float64{30, 32, 30 + x} {
+		s.sees(30, 60)
+		s.says(30+x, remote, in2).Stale = true
+	}
+	// shortSpells has three stale answers in a row, which belong to one spell only if x is 0.
+	shortSpells := func(s *story, x float64) {
+		step := s.Uplinks[dc2].Spell.Seconds() * 0.6
+		if x == 0 {
+			s.sees(30, 60)
+		}
+		for _, at := range []float64{30, 30 + step, 30 + 2*step} {
+			if x > 0 {
+				s.sees(at, at+x)
+			}
 			s.says(at, remote, in2).Stale = true
+		}
+	}
+	markedFor := func(s *story, x float64) { // the view is current
+		for at := 0.0; at <= x; at += RepeatPause.Seconds() {
+			s.says(30+at, remote, in2).Stale = true
 		}
 	}
 	staleAfterCut := func(s *story, x float64) {
 		s.cut(10, s2)
 		s.cut(30)
-		for _, at := range []float64{x, x + 3, x + 6} {
-			s.says(30+at, remote, in2).Stale = true
-		}
+		s.sees(12, 60)
+		s.says(30+x, remote, in2).Stale = true
+	}
+	// lostAfterSetback ends a connection that the names may use at 100 s. The view is then stale for some time.
+	lostAfterSetback := func(s *story, stale, asked float64) {
+		s.says(99, failover, in2)
+		s.cut(100)
+		s.last().Machines[s3].Calls &^= 1 << s2
+		s.sees(102, 102+stale)
+		s.says(asked, failover, in3)
 	}
 	oneStaleIn := func(s *story, x float64) {
 		for i := range 60 * int(x) {
@@ -48,11 +82,42 @@ func TestUplinks(t *testing.T) {
 		{"far: an old answer", FarUplink(), R3, 2.6, 2.7, oldAnswer},
 		{"narrow: an old answer", NarrowUplink(), R3, 2.2, 2.4, oldAnswer},
 		{"narrow: an old stale answer for a steered name", NarrowUplink(), Shares, 7.2, 7.4, oldSteered},
-		{"far: a stale spell", FarUplink(), R3, 5, 5.1, staleFor},
+		{"far: a stale spell", FarUplink(), R3, 15, 15.1, staleFor},
+		{"far: short spells", FarUplink(), R3, 1, 0, shortSpells},
+		{"narrow: short spells", NarrowUplink(), R3, 1, 0, shortSpells},
+		{"far: a marked name in a current view", FarUplink(), R3, 15, 15.5, markedFor},
+		{"narrow: a marked name in a current view", NarrowUplink(), R3, 5, 5.5, markedFor},
+		{"far: three stale results of a query", FarUplink(), R3, 8, 1, func(s *story, x float64) { // x is the pause between the lookups
+			query := &Name{Text: "query", Query: true, Targets: remote.Targets}
+			for at := 0.0; at <= 16; at += x {
+				s.says(30+at, query, in2).Stale = true
+			}
+		}},
+		{"far: an old answer without the mark in a spell", FarUplink(), R3, 2.6, 2.7, func(s *story, x float64) {
+			s.sees(30, 40)
+			oldAnswer(s, x)
+		}},
+		{"far: a stale answer from before the spell", FarUplink(), R1, 37.4, 37.3, func(s *story, x float64) {
+			s.has(10, dc2, "web")
+			s.has(x, dc2, "web", 1)
+			s.sees(40, 60)
+			s.says(50, remote).Stale = true
+		}},
+		{"far: lost after a change of server", FarUplink(), R2, 5, 4.5, func(s *story, x float64) { lostAfterSetback(s, x, 110) }},
+		{"far: lost for too long", FarUplink(), R2, 119, 119.1, func(s *story, x float64) { lostAfterSetback(s, 6, x) }},
+		{"only a lossy path permits that", FarUplink(), R2, 1, 0, func(s *story, x float64) {
+			s.Uplinks[dc2].Lossy = x > 0
+			lostAfterSetback(s, 5, 110)
+		}},
+		{"narrow: lost until the missed changes have arrived", NarrowUplink(), R2, 79, 79.1, func(s *story, x float64) {
+			s.cut(40, s2)
+			s.cut(60)
+			s.sees(42, 68)
+			s.says(x, failover, in3)
+		}},
 		{"narrow: a stale spell", NarrowUplink(), R3, 5, 5.1, staleFor},
 		{"far: stale after a cut", FarUplink(), R3, 15, 16, staleAfterCut},
 		{"narrow: stale after a cut", NarrowUplink(), R3, 5, 6, staleAfterCut},
-		{"far: the stale share", FarUplink(), G18, 21, 19, oneStaleIn},
 		{"narrow: the stale share", NarrowUplink(), G18, 10, 9, oneStaleIn},
 		{"a near datacenter is stale", FarUplink(), R3, 0, 1, func(s *story, x float64) { s.says(30, near, in3).Stale = x > 0 }},
 		{"a healthy datacenter is lost", FarUplink(), R2, 0, 1, func(s *story, x float64) {
@@ -74,5 +139,19 @@ func TestUplinks(t *testing.T) {
 				t.Errorf("with %v: %v, want one violation of %s", c.wrong, found, c.rule)
 			}
 		})
+	}
+}
+
+// TestLossyTally checks that the share of stale answers on a lossy path is left to the caller, without the repeated answers.
+func TestLossyTally(t *testing.T) {
+	remote := &Name{Text: "remote", Targets: []Target{{DC: dc2, Service: "web"}}}
+	s := newStory()
+	s.Uplinks[dc2] = FarUplink()
+	for i := range 1000 {
+		a := s.says(30+float64(i), remote, ip(dc2, 1))
+		a.Stale, a.Repeated = i%5 < 2, i%5 == 1
+	}
+	if v, want := Judge(&s.Record), (Tally{Answers: 800, Stale: 200}); len(v.Violations) > 0 || v.Lossy != want {
+		t.Errorf("got the violations %v and the tally %+v, want none and %+v", v.Violations, v.Lossy, want)
 	}
 }

@@ -51,6 +51,9 @@ type circumstances struct {
 	blank      series[int] // counts the starts without a list of datacenters: the first, on another disk, and after a leave
 	calls      series[Set]
 	presence   series[presence]
+	viewed
+	// offered has, while a datacenter is unreachable, the time of its newest names that the agent may have got from any server.
+	offered [Datacenters]series[time.Duration]
 
 	leads       series[bool] // Machine.Leads
 	knowsLeader series[bool] // Machine.HasLeader
@@ -75,11 +78,12 @@ func survey(r *Record) []circumstances {
 		for dc := range Datacenters {
 			c.reach[dc], c.setbacks[dc], c.forgotten[dc] = newSeries[reach](), newSeries[int](), newSeries[bool]()
 			c.refused[dc], c.reachExcuses[dc] = newSeries[bool](), newSeries[excuses]()
-			c.uplinks[dc] = r.uplink(r.Agents[a].DC, dc)
+			c.uplinks[dc], c.offered[dc] = r.uplink(r.Agents[a].DC, dc), newSeries[time.Duration]()
 		}
 	}
 	links := make([][Datacenters][]link, len(r.Agents))
 	ran := make([]Machine, len(r.Agents)) // each machine when its agent last ran
+	newest := make([][Datacenters]time.Duration, len(r.Agents))
 	scenes := withReturns(r)
 	for i, scene := range scenes {
 		n := network{Record: r, Scene: scene, past: all, used: new(excuses)}
@@ -93,6 +97,11 @@ func survey(r *Record) []circumstances {
 			all[a].calls.put(scene.At, m.Calls, equal)
 			all[a].starts.put(scene.At, m.Starts, equal)
 			all[a].knowsLeader.put(scene.At, m.HasLeader, equal)
+			for dc := range Datacenters {
+				if i > 0 && scenes[i-1].Machines[a].Up && all[a].reach[dc].at(scene.At).value != unreachable {
+					newest[a][dc] = scene.At
+				}
+			}
 		}
 		for a, m := range scene.Machines {
 			c := &all[a]
@@ -117,6 +126,10 @@ func survey(r *Record) []circumstances {
 				reached, _, used := excused(n, func(n network) reach { return n.reach(a, dc) })
 				c.reach[dc].put(scene.At, reached, equal)
 				c.reachExcuses[dc].put(scene.At, used, slices.Equal)
+				if reached == unreachable && dc < r.datacenters() {
+					newest[a][dc] = n.newestOffer(newest, a, dc)
+					c.offered[dc].put(scene.At, newest[a][dc], equal)
+				}
 				former := links[a][dc]
 				links[a][dc] = n.links(a, dc)
 				if slices.ContainsFunc(former, func(l link) bool { return !slices.Contains(links[a][dc], l) }) {
@@ -287,6 +300,18 @@ func (n network) findsRecent(previous Scene, agent int, dc Datacenter) bool {
 		recent := !n.Machines[s].HasLeader && !holds(n.past[s].knowsLeader, false, n.At-freshLimit, n.At)
 		return recent && n.chain(agent).Has(s) && !network{Record: n.Record, Scene: previous, used: n.used}.chain(agent).Has(s)
 	})
+}
+
+// newestOffer returns the time of the newest names of a datacenter that the agent has, or can get. A server without a leader still
+// gives out what it has. newest has that time for each agent so far.
+func (n network) newestOffer(newest [][Datacenters]time.Duration, agent int, dc Datacenter) (at time.Duration) {
+	chain := n.chain(agent)
+	for s := range n.Agents {
+		if chain.Has(s) {
+			at = max(at, newest[s][dc])
+		}
+	}
+	return at
 }
 
 // link is a connection from an agent to a server, or with equal ends a server that is current.

@@ -28,6 +28,8 @@ type Record struct {
 	// Reports has the times at which the program behind an address reported to its TTL check.
 	Reports map[netip.Addr][]time.Duration
 	Dials   []Dial
+	// Views is empty unless a datacenter has an Uplink.
+	Views []View
 	// Listed has, for each datacenter, the names in the lists of the steered port that may need other datacenters.
 	Listed  [Datacenters][]*Name
 	Answers []Answer
@@ -240,6 +242,8 @@ type Answer struct {
 	Listed      bool               // the reply of ServicesRoute has the name
 	// Lagging has the datacenters whose names the agent held as stale when it failed. An error cannot carry the stale mark.
 	Lagging [Datacenters]bool
+	// Repeated reports that the run has asked only because the last answer was marked. The share of stale answers leaves it out.
+	Repeated bool
 }
 
 func (a *Answer) String() string {

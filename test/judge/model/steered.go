@@ -320,7 +320,7 @@ func (t *trial) options(x *target) []knowledge {
 	if known && t.undisturbed(shown) { // the agent has followed the target since, for as long as it could
 		until := t.Asked
 		if x.lags {
-			until -= staleLimit
+			until -= x.lag
 		}
 		x.heard = max(x.heard, shown, t.self.lastSettled(x.DC, min(until, shown+followLimit)))
 	}

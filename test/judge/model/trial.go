@@ -66,6 +66,8 @@ type target struct {
 	settled bool
 	// lags reports that it is not settled only because of lagsBriefly.
 	lags bool
+	// lag is how much older than fresh its instances may then be.
+	lag time.Duration
 	// fresh is the greatest age of its instances in an answer without the stale mark.
 	fresh time.Duration
 	// mayBeLost and mustBeLost bound the verdict of R2.
@@ -142,9 +144,9 @@ func (t *trial) examine(of Target) *target {
 	if shown, ok := t.memory.shown[of]; ok && x.settled && t.exempt(TokenFetch, t.mayAwaitToken(shown)) {
 		x.settled, x.heard = false, shown
 	}
-	x.fresh = fresh + t.delay(x)
+	x.fresh, x.lag = fresh+t.delay(x), max(staleLimit, t.staleFor(x))
 	if x.settled && t.lagsBriefly(x) {
-		x.settled, x.lags, x.heard = false, true, t.Asked-staleLimit
+		x.settled, x.lags, x.heard = false, true, t.Asked-x.lag
 	}
 	if x.settled {
 		x.heard = t.Asked
@@ -172,7 +174,7 @@ func (t *trial) scene() *Scene {
 
 // remember notes what the answer shows the agent to know.
 func (t *trial) remember(right bool) {
-	if right && t.isSecondLookup() {
+	if right && t.isSecondLookup() && !slices.Contains(t.used, DelayedFetch) {
 		t.memory.missed = nil
 	}
 	if t.Failed {
