@@ -184,14 +184,31 @@ func TestStatusOfFarDatacenter(t *testing.T) {
 	}, func(string) string { return "ui_config { enabled = true }" })
 }
 
-// TestFarQueryWithoutInstances checks that a remote prepared query is denied although each of its runs ends after G1's deadline.
+// TestFarQueryCrossesNoPath looks each state up only once, so an execution in the far datacenter would come too late.
+func TestFarQueryCrossesNoPath(t *testing.T) {
+	t.Parallel()
+	withPath(t, "1s1 2s1 2c1", nil, lab.Path{RoundTrip: lab.Far().RoundTrip}, func(s *lab.Sites) {
+		s.Prepare("1s1", "db", query.Service{Service: "db", Near: query.NearAgent})
+		expect := func(when, want string) {
+			time.Sleep(10 * time.Second)
+			if took := s.Expect(when, "2s1 2c1", "db.query.dc1", want); took > 100*time.Millisecond {
+				t.Errorf("%s, a lookup took %v of fake time", when, took)
+			}
+		}
+		expect("without instances", "NXDOMAIN")
+		s.Place("1s1", "db", "10.9.1.1")
+		expect("with an instance", "NOERROR 10.9.1.1")
+	})
+}
+
+// TestFarQueryWithoutInstances checks that a query at remote servers is denied although each of its runs ends after G1's deadline.
 func TestFarQueryWithoutInstances(t *testing.T) {
 	t.Parallel()
 	withPath(t, "1s1 2s1 2c1", nil, lab.Path{RoundTrip: lab.Far().RoundTrip}, func(s *lab.Sites) {
-		s.Prepare("1s1", "db", query.Service{Service: "db"})
-		s.Eventually(10*time.Second, "without instances", s.Answers("2s1 2c1", "db.query.dc1", "NXDOMAIN"))
+		name := s.Prepare("1s1", "", query.Service{Service: "db"}) + ".query.dc1" // without a name, its servers execute it
+		s.Eventually(10*time.Second, "without instances", s.Answers("2s1 2c1", name, "NXDOMAIN"))
 		s.Eventually(10*time.Second, "without a query", s.Answers("2c1", "none.query.dc1", "NXDOMAIN"))
 		s.Place("1s1", "db", "10.9.1.1")
-		s.Eventually(5*time.Second, "with an instance", s.Answers("2s1 2c1", "db.query.dc1", "NOERROR 10.9.1.1"))
+		s.Eventually(5*time.Second, "with an instance", s.Answers("2s1 2c1", name, "NOERROR 10.9.1.1"))
 	})
 }
