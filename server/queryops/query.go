@@ -1,6 +1,7 @@
 package queryops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -220,6 +221,7 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 	out := new(rpc.QueryExecuteReply)
 	var q *query.Query
 	var found steer.Candidates
+	var rules string // of the token when the wait began
 	as, opts := in.Target, in.ReadOptions
 	behind := s.applied().Before(in.Floor)
 	if behind { // a leader below the floor has another history, in which MinIndex means nothing
@@ -247,6 +249,9 @@ func (s *Ops) execute(ctx context.Context, in *rpc.QueryExecuteRequest) (*rpc.Qu
 		}
 		if err != nil {
 			return 0, err
+		}
+		if rules = cmp.Or(rules, v.Rules); in.Brief && rules != v.Rules {
+			opts.MinIndex = 0 // other rights change an agent's cached result without changing its index
 		}
 		near, varies := s.sortNode(ws, q, in)
 		out.Varies = varies

@@ -1,11 +1,13 @@
 package answers_test
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
 
 	"consul.internal/model/query"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/test/lab"
 )
@@ -84,4 +86,29 @@ func TestQueryPassesToServersBeforeOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestQueryFollowsTheRightsOfItsToken narrows a policy, which changes no index of the watched result.
+func TestQueryFollowsTheRightsOfItsToken(t *testing.T) {
+	t.Parallel()
+	lab.WithFleet(t, func(f *lab.Fleet) {
+		f.Enrol("pc", trust.Client, "fra")
+		f.Insist("fra1", "PUT /v1/catalog/register", `{"Node":"n","Address":"10.9.0.1","Service":{"Service":"db"}}`)
+		var policy struct{ ID string }
+		f.Must(json.Unmarshal([]byte(f.Insist("fra1", "PUT /v1/acl/policy",
+			`{"Name":"db","Rules":"node_prefix \"\" { policy = \"read\" } service \"db\" { policy = \"read\" }"}`)), &policy))
+		token := f.CreateToken("fra", `"Policies":[{"Name":"db"}]`)
+		f.Insist("fra1", "POST /v1/query", `{"Name":"q","Token":"`+token.SecretID+`","Service":{"Service":"db"}}`)
+		expect := func(want string) {
+			for range 2 {
+				time.Sleep(time.Second)
+				if got := f.Nodes["pc"].Ask("q.query"); got != want {
+					t.Errorf("got %s, want %s", got, want)
+				}
+			}
+		}
+		expect("NOERROR 10.9.0.1")
+		f.Insist("fra1", "PUT /v1/acl/policy/"+policy.ID, `{"Name":"db","Rules":""}`)
+		expect("NXDOMAIN")
+	})
 }
