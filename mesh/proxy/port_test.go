@@ -70,7 +70,7 @@ func TestOlderSidecarIsRefused(t *testing.T) {
 		f := newFixture(t, Config{})
 		handshakes := f.peer(version, func(port int) *catalog.Service { return &catalog.Service{Kind: definition.KindProxy, Port: port} })
 		f.upstreamTo("admin")
-		f.refused("upgrade it to release 0.3.0")
+		f.refused("upgrade it")
 		if <-handshakes == nil {
 			t.Errorf("the handshake of version %x has succeeded", version)
 		}

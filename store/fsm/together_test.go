@@ -33,6 +33,12 @@ func (f fedState) take(t *testing.T, b changefeed.Batch) {
 		clear(f)
 	}
 	for _, c := range b.Changes {
+		if c.Document != nil { // the commands change no other document
+			if f["queries"] = text(c.Document.Queries); c.Op == changefeed.DocumentGone {
+				delete(f, "queries")
+			}
+			continue
+		}
 		var node, instance string
 		if c.Instance != nil {
 			node = "node " + catalog.Fold(c.Instance.Node.Name) + "/"

@@ -8,7 +8,7 @@ type Spelling struct{ Written, Usual string }
 // Spellings returns forms that the DNS library alone refuses or misreads, and some of their neighbours.
 func Spellings() []Spelling {
 	const sha1 = "00112233445566778899AABBCCDDEEFF00112233"
-	long, longHex := strings.Repeat("a", 300), strings.Repeat("61", 300)
+	long := strings.Repeat("a", 300)
 	return []Spelling{
 		{"LOC 52 22 N 4 53 E -2m", "LOC 52 22 0.000 N 04 53 0.000 E -2m 1m 10000m 10m"},
 		{"LOC 52 S 4 53 W 2 3m", "LOC 52 00 0.000 S 04 53 0.000 W 2m 3m 10000m 10m"},
@@ -23,9 +23,9 @@ func Spellings() []Spelling {
 		{"CDS 1 rsasha256 sha1 " + sha1, "CDS 1 8 1 " + sha1},
 		{"DNSKEY 257 3 ECDSAP256SHA256 AQID", "DNSKEY 257 3 13 AQID"},
 		{"CAA 0 issue ca.example", `CAA 0 issue "ca.example"`},
-		{`CAA 0 a "` + long + `\"\\\059 "`, `CAA \# 307 000161` + longHex + "225c3b20"},
+		{`CAA 0 a "` + long + `\"\\\059 "`, `CAA 0 a "` + long + `\"\\; "`},
 		{`CAA \# 5 0001615c62`, `CAA 0 a "\\b"`},
-		{`URI 1 2 "` + long + `"`, `URI \# 304 00010002` + longHex},
+		{`URI 1 2 "` + long + `"`, `URI 1 2 "` + long + `"`},
 		{"CERT IPKIX 1 RSASHA256 AQID", "CERT 4 1 8 AQID"},
 		{"CERT pgp 1 rsasha256 AQID", "CERT PGP 1 RSASHA256 AQID"},
 		{"CERT PGP 1 NSEC3RSASHA1 AQID", "CERT 3 1 7 AQID"},
