@@ -54,6 +54,9 @@ func (p *Pushed) Execute(ctx context.Context, ask authdns.PreparedQuery) (res au
 			err = fault.Because(fault.UnknownQuery, fault.Newf(fault.NotFound, "Query not found"))
 		}
 	}
+	if err == nil && (res.Stale || listed.Stale) && p.AtServers.has(k) { // the last answer came from a server, and may be newer
+		err = errAtServers
+	}
 	if err == nil || errors.Is(err, fault.NotFound) {
 		p.AtServers.release(k)
 		p.remember(k, q)
@@ -167,6 +170,13 @@ func needsCoordinates(q *query.Service, remote bool) bool {
 		return q.Failover.NearestN > 0 || (q.Near != "" && q.Near != query.NearAgent)
 	}
 	return q.Near != ""
+}
+
+// has reports whether the cache has instances for a query.
+func (c *Cache) has(k key) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entry(k) != nil
 }
 
 // release forgets what the servers have said about a query, because a later answer has come from the views.

@@ -33,8 +33,16 @@ func TestLeaderAnswersAboveFloor(t *testing.T) {
 // TestFailoverResultNeverGoesBack moves a client agent to a server that has missed the last change of a lost datacenter by a moment.
 func TestFailoverResultNeverGoesBack(t *testing.T) {
 	t.Parallel()
+	for name, near := range map[string][2]string{"at the agent": {}, "at the servers": {"n", "n"}, "passing to the agent": {"n", ""}} {
+		t.Run(name, func(t *testing.T) { testFailoverResult(t, near) })
+	}
+}
+
+// testFailoverResult gives the query the values of Near before and after the agent's restart.
+func testFailoverResult(t *testing.T, near [2]string) {
 	lab.WithSites(t, "1s1 1s2 1s3 1c1 2s1", nil, func(s *lab.Sites) {
-		s.Prepare("1s1", "db", query.Service{Service: "db", Failover: query.Failover{Datacenters: []string{"dc2"}}})
+		db := query.Service{Service: "db", Near: near[0], Failover: query.Failover{Datacenters: []string{"dc2"}}}
+		id := s.Prepare("1s1", "db", db)
 		s.Place("2s1", "db", "10.9.0.1")
 		s.Sever("1c1", "1s3")
 		s.Eventually(10*time.Second, "at first", s.Answers("1s1 1s2 1s3 1c1", "db.query", "NOERROR 10.9.0.1"))
@@ -44,6 +52,8 @@ func TestFailoverResultNeverGoesBack(t *testing.T) {
 		s.Down("2s1")
 		s.Eventually(5*time.Second, "1s3 has missed it", s.Answers("1s3", "db.query", "NOERROR stale 10.9.0.1"))
 		s.Down("1c1")
+		db.Near = near[1]
+		lab.Insist(s, "1s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryUpdate, Query: &query.Query{ID: id, Name: "db", Service: db}})
 		s.Mend("1c1", "1s3")
 		s.Sever("1c1", "1s1")
 		s.Sever("1c1", "1s2")
