@@ -12,7 +12,6 @@ import (
 
 	"consul.internal/federation"
 	"consul.internal/internal/fault"
-	"consul.internal/internal/roundtrip"
 	"consul.internal/rpc"
 	"consul.internal/test/memnet"
 	"consul.internal/test/stubs"
@@ -277,10 +276,7 @@ func TestRemoteGone(t *testing.T) {
 		for name, from := range map[string]rpc.Caller{"client": e.client, "server": e.of("dc1")[0].router} {
 			start := time.Now()
 			_, err := getIn(t.Context(), from, "dc2", rpc.Default)
-			limit := hold
-			if name == "client" { // its server passes on the slack of the path
-				limit += roundtrip.MaxSlack
-			}
+			const limit = hold + 600*time.Millisecond // a relay prolongs the last attempt to shortestTry
 			if took := time.Since(start); !errors.Is(err, fault.NoRoute) || took > limit {
 				t.Errorf("%s: %v after %v", name, err, took)
 			}
