@@ -17,10 +17,10 @@ import (
 // removal of the service (R3).
 func TestDelayedReplyIsStale(t *testing.T) {
 	delayReply(t, func(index uint64) prepared.Source {
-		return prepared.Source{Current: true, Far: true, Version: index, Index: index}
+		return prepared.Source{Current: true, Far: true, Version: index, Index: index, Age: 1200 * time.Millisecond}
 	})
 	delayReply(t, func(index uint64) prepared.Source {
-		return prepared.Source{Current: true, Far: true, Version: index, Vanished: index}
+		return prepared.Source{Current: true, Far: true, Version: index, Vanished: index, Age: 1200 * time.Millisecond}
 	})
 }
 
@@ -54,6 +54,16 @@ func delayReply(t *testing.T, viewAt func(index uint64) prepared.Source) {
 		<-time.After(3 * time.Second)
 		arrives(2, true)
 		arrives(3, false)
+
+		// The view is as late as the reply, and has the next change right behind it. The result was last true 1.2 s before its arrival.
+		<-time.After(3 * time.Second)
+		viewed.Store(4)
+		arrives(4, false)
+		viewed.Store(5)
+		<-time.After(time.Second)
+		if res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); err != nil || !res.Stale {
+			t.Errorf("2.2 s after it was true, Execute returned Stale = %t and %v", res.Stale, err)
+		}
 	})
 }
 

@@ -56,7 +56,7 @@ func (q *Servers) source(datacenter, service string) Source {
 	s := Source{
 		Current: err == nil && !st.Stale, Far: remote || (q.Mirror != nil && q.Mirror.Far()),
 		Local:   !remote && q.Mirror == nil && !q.AsksPrimary(),
-		Session: st.Session, Version: st.Session,
+		Session: st.Session, Version: st.Session, Age: st.Age,
 	}
 	if service == "" {
 		return s

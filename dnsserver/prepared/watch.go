@@ -48,12 +48,14 @@ type reply struct {
 func (c *Cache) fetchChange(ctx context.Context, ask authdns.PreparedQuery, index uint64, service string) reply {
 	began, before := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, "")
 	a, err := c.fetch(ctx, ask, index)
-	asOf, after := c.cfg.Clock.Now(), c.cfg.source(ask.Datacenter, service)
+	// The reply may have been on its way for long, so it is only as recent as the view that confirms it.
+	after := c.cfg.source(ask.Datacenter, service)
+	asOf := c.cfg.Clock.Now().Add(-after.Age)
 	// If this process was suspended during the call, the reply may be much older than it seems. A stale view or a new
 	// session is a sign of that, so date the reply from the start of the call.
 	if after.Session != before.Session || after.versionOf(&a) != after.Version {
 		asOf, after.Version = began, 0
-	} else if !after.Current {
+	} else if !after.Current || asOf.Before(began) {
 		asOf = began
 	}
 	return reply{a, err, asOf, after.Version, before.Session}
