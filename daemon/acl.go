@@ -134,6 +134,14 @@ func (d *Daemon) dnsTokenChanged() {
 	}
 }
 
+// viewsFile returns the path of a file in viewsDir, or "" if there is no data directory.
+func (d *Daemon) viewsFile(name string) string {
+	if dir := d.viewsDir(); dir != "" {
+		return filepath.Join(dir, name)
+	}
+	return ""
+}
+
 // viewsDir returns the directory where views are persisted, or "" if there is no data directory.
 func (d *Daemon) viewsDir() string {
 	if d.settings.Paths.DataDir == "" {

@@ -15,6 +15,7 @@ import (
 	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/rpc/enroll"
+	"consul.internal/view/saved"
 	"consul.internal/wan"
 )
 
@@ -62,6 +63,10 @@ func (d *Daemon) newPools() *pools.Pools {
 		}
 	}
 	deps.Order = func() []string { return storedOrder(d.store) }
+	if !s.Server.Enabled {
+		d.views.order = saved.ReadOrder(d.viewsFile("order"), d.log.Named("views"))
+		deps.Order, deps.SaveOrder = d.views.order.Get, d.views.order.Put
+	}
 	if k := d.keeper; k != nil {
 		deps.Beacon = k.HearBeacon
 		deps.Sites = func() []string { return k.State().Sites }

@@ -24,6 +24,7 @@ import (
 // views holds the in-memory catalog data from which this agent answers DNS queries.
 type views struct {
 	queries  *prepared.Cache
+	order    *saved.Order       // on client agents only
 	all      *datacenters.Views // resolves names in any datacenter
 	budget   *view.Budget       // shared by all mirrors
 	dir      *view.Directory    // the datacenter's names; on servers only
@@ -123,6 +124,7 @@ func (v *views) openClient(ctx context.Context, d *Daemon) (err error) {
 	if err := v.openDisk(ctx, d); err != nil {
 		return err
 	}
+	d.wg.Go(func() { v.order.Run(ctx) })
 	role := d.mirrorRole()
 	deps := view.MirrorDeps{
 		Source: d.router, Budget: role.NewBudget(), Logger: d.log.Named("views"), Members: d.pools.Size,

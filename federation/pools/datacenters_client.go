@@ -101,6 +101,9 @@ func (a *knownDatacenters) ask(ctx context.Context, p *Pools) error {
 	a.list = roster.Facts{
 		Own: p.self.Datacenter, Pool: reported.Known, Saved: known, Enrolled: reported.Missing, Waits: roster.Waits{Servers: reported.Partial},
 	}.List()
+	if p.deps.SaveOrder != nil {
+		p.deps.SaveOrder(a.list.Known[1:])
+	}
 	a.mu.Unlock()
 	p.views.SetDatacenters(known)
 	return nil
@@ -130,7 +133,9 @@ func (a *knownDatacenters) current(p *Pools) roster.List {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.list.Known == nil {
-		return roster.Facts{Own: p.self.Datacenter, Saved: p.views.Mirrored(), Waits: roster.Waits{Servers: true}}.List()
+		saved := p.views.Mirrored()
+		ordered := slices.DeleteFunc(slices.Clone(p.deps.Order()), func(dc string) bool { return !slices.Contains(saved, dc) })
+		return roster.Facts{Own: p.self.Datacenter, Pool: ordered, Saved: saved, Waits: roster.Waits{Servers: true}}.List()
 	}
 	return a.list
 }

@@ -112,3 +112,22 @@ func TestQueryFollowsTheRightsOfItsToken(t *testing.T) {
 		expect("NXDOMAIN")
 	})
 }
+
+// TestNearestOutlastsRestartWithoutServers has a nearest datacenter that is not the first by name.
+func TestNearestOutlastsRestartWithoutServers(t *testing.T) {
+	t.Parallel()
+	lab.WithSites(t, "1s1 1c1 2s1 3s1", nil, func(s *lab.Sites) {
+		s.Distance("1", "2", 80*time.Millisecond)
+		s.Distance("2", "3", 80*time.Millisecond)
+		s.Place("2s1", "db", "10.9.0.2")
+		s.Place("3s1", "db", "10.9.0.3")
+		s.Prepare("1s1", "q", query.Service{Service: "db", Failover: query.Failover{NearestN: 1}})
+		s.Eventually(10*time.Minute, "the order", s.Answers("1c1", "q.query", "NOERROR 10.9.0.3"))
+		s.Expect("the other one", "1c1", "db.service.dc2", "NOERROR 10.9.0.2")
+		time.Sleep(time.Second)
+		s.Down("1s1", "1c1")
+		s.Up("1c1")
+		time.Sleep(5 * time.Second)
+		s.Expect("restarted", "1c1", "q.query", "NOERROR stale 10.9.0.3")
+	})
+}
