@@ -18,7 +18,6 @@ const (
 	DelayedFetch       Exemption = "lost or queued packets delay a new name"
 	EmptiedName        Exemption = "a name has lost its instances"
 	ExecutionByLeader  Exemption = "an execution over HTTP needs a leader"
-	FarQuery           Exemption = "a far prepared query has no result yet"
 	FirstLookup        Exemption = "a first lookup awaits a connection"
 	ForwardedAddress   Exemption = "an unknown address goes to the recursors"
 	FrozenMachine      Exemption = "a frozen machine's kernel answers"
@@ -146,12 +145,6 @@ func AnswerExemptions() []Terms {
 		Name: ExecutionByLeader, Limit: catchUp,
 		Condition: "An execution over HTTP fails without a leader. The limit begins when the agent reaches one.",
 		Permit:    "G2 holds for DNS. docs/reference/api.md: the default consistency needs a leader.",
-	}, {
-		Name: FarQuery, Limit: SecondLookup,
-		Condition: "A prepared query of another datacenter fails at an agent that has no result of it, and the round trip exceeds the " +
-			"wait or is delayed.",
-		Permit: "G1 ends the wait, and G3 begins after the first query. docs/reference/queries.md: a DNS query waits 470 ms, and the " +
-			"request finishes in the background.",
 	}, {
 		Name: FirstLookup, Limit: SecondLookup,
 		Condition: "A name that is not in memory is SERVFAIL while the agent, or a server on the way, opens a connection.",

@@ -60,7 +60,6 @@ func exemptionPairs() map[Exemption][]pair {
 		s.Dials = append(s.Dials, Dial{dialer, second(at)})
 		s.says(at, remote).Failed = true
 	}
-	query := &Name{Text: "query", Query: true, Targets: targets[1:2]}
 	// lags lets a lookup in the far dc2 fail.
 	lags := func(s *story, at float64, stale bool) {
 		s.Uplinks[dc2] = FarUplink()
@@ -116,22 +115,6 @@ func exemptionPairs() map[Exemption][]pair {
 			s.cut(40)
 			s.says(x, &Name{Text: "execute", HTTP: true, Targets: targets[1:2]}).Failed = true
 		}}},
-		FarQuery: {{31.9, 32, func(s *story, x float64) {
-			s.Uplinks[dc2] = FarUplink()
-			s.says(30, query).Failed = true
-			s.says(x, query).Failed = true
-		}}, {251, 250, func(s *story, x float64) {
-			s.Uplinks[dc2].Delay = second(x / 1000)
-			s.says(30, query).Failed = true
-		}}, {320, 319, func(s *story, x float64) { // the agent still follows an empty result
-			s.Uplinks[dc2] = FarUplink()
-			s.has(10, dc2, "web")
-			s.says(20, query)
-			s.says(x, query).Failed = true
-		}}, {0, 1, func(s *story, x float64) { // the full copy has other names
-			s.Uplinks[dc2] = FarUplink()
-			s.says(30, []*Name{query, remote}[int(x)]).Failed = true
-		}}},
 		UncopiedName: {{1, 0, func(s *story, x float64) { // the copy loads over a busy line
 			s.Uplinks[dc2] = NarrowUplink()
 			s.delays(29, 31, x > 0)
@@ -164,14 +147,15 @@ func exemptionPairs() map[Exemption][]pair {
 		}}},
 		DelayedFetch: {{30.5, 29.9, func(s *story, x float64) {
 			s.Uplinks[dc2] = FarUplink()
-			s.delays(29, x, false)
-			s.says(30, query).Failed = true
-			s.says(32, query).Failed = true
+			s.delays(29, x, true)
+			s.Views[len(s.Views)-1] = View{At: second(x), Agent: s1, Uncopied: [Datacenters]bool{dc2: true}} // the copy goes on loading
+			s.says(30, remote).Failed = true
+			s.says(32, remote).Failed = true
 		}}, {45, 45.1, func(s *story, x float64) {
 			s.Uplinks[dc2] = FarUplink()
-			s.delays(29, 60, false)
+			s.delays(29, 60, true)
 			for _, at := range []float64{30, 32, x} {
-				s.says(at, query).Failed = true
+				s.says(at, remote).Failed = true
 			}
 		}}},
 		MissedChanges: {{68.3, 68.4, func(s *story, x float64) { catchesUp(s, 40, 63, x) }}, {71.3, 71.4, func(s *story, x float64) {

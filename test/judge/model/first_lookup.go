@@ -31,7 +31,7 @@ func (t *trial) missesFirstLookup() bool {
 			return t.Asked-first <= t.self.uplinks[x.DC].Spell && t.wasDelayed(x, max(first, t.Asked-SecondLookup))
 		}))
 	}
-	excused := t.exempt(FarQuery, t.isFirstFarQuery()) || t.exempt(FirstLookup, slices.ContainsFunc(t.Dials, t.waitsFor)) ||
+	excused := t.exempt(FirstLookup, slices.ContainsFunc(t.Dials, t.waitsFor)) ||
 		t.exempt(UncopiedName, t.needsAcross(func(x *target) bool { return t.serverLacks(x) && t.isTooSlow(x) }))
 	if excused && t.memory.missed == nil {
 		t.memory.missed = t.Answer
@@ -93,13 +93,6 @@ func (t *trial) serverFollows(server int) bool {
 	m := t.memories[asked{server, c.resets.at(t.Done).value, t.Name.ID(), t.Token}]
 	there := trial{judge: t.judge, Answer: t.Answer, self: c, memory: m}
 	return m != nil && there.hasInMemory() && m.replied.Done <= t.Asked
-}
-
-// isFirstFarQuery reports whether only a datacenter beyond the deadline of G1 can execute the name, and the agent follows no result of
-// it. An empty result counts too.
-func (t *trial) isFirstFarQuery() bool {
-	isFar := t.Name.Query && t.self.uplinks[t.targets[0].DC] != (Uplink{}) && t.isTooSlow(t.targets[0])
-	return isFar && !t.follows(t.memory.replied)
 }
 
 // follows reports whether the agent has had no reason to drop a name since an answer, which may be nil.
