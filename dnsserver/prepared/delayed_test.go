@@ -17,10 +17,10 @@ import (
 // removal of the service (R3).
 func TestDelayedReplyIsStale(t *testing.T) {
 	delayReply(t, func(index uint64) prepared.Source {
-		return prepared.Source{Current: true, Far: true, Version: index, Index: index, Age: 1200 * time.Millisecond}
+		return prepared.Source{Current: true, Far: true, Version: index, Index: index}
 	})
 	delayReply(t, func(index uint64) prepared.Source {
-		return prepared.Source{Current: true, Far: true, Version: index, Vanished: index, Age: 1200 * time.Millisecond}
+		return prepared.Source{Current: true, Far: true, Version: index, Vanished: index}
 	})
 }
 
@@ -54,16 +54,44 @@ func delayReply(t *testing.T, viewAt func(index uint64) prepared.Source) {
 		<-time.After(3 * time.Second)
 		arrives(2, true)
 		arrives(3, false)
+	})
+}
 
-		// The view is as late as the reply, and has the next change right behind it. The result was last true 1.2 s before its arrival.
-		<-time.After(3 * time.Second)
-		viewed.Store(4)
-		arrives(4, false)
-		viewed.Store(5)
-		<-time.After(time.Second)
-		if res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); err != nil || !res.Stale {
-			t.Errorf("2.2 s after it was true, Execute returned Stale = %t and %v", res.Stale, err)
+// TestReplyIsNotDatedByItsArrival delays a watch's reply and the view by 1.2 s. The view has the next change right behind them.
+func TestReplyIsNotDatedByItsArrival(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var viewed atomic.Uint64
+		viewed.Store(1)
+		cfg := prepared.DefaultConfig()
+		cfg.Source = func(string, string) prepared.Source {
+			return prepared.Source{Current: true, Far: true, Version: viewed.Load(), Index: viewed.Load(), Age: 1200 * time.Millisecond}
 		}
+		changed := make(chan struct{})
+		c := prepared.New(cfg, func(ctx context.Context, _ authdns.PreparedQuery, after uint64) (prepared.Answer, error) {
+			if after == 1 {
+				<-changed
+			} else if viewed.Load() > 1 {
+				<-ctx.Done()
+				return prepared.Answer{}, ctx.Err()
+			}
+			result := authdns.Result{Service: "web", Instances: []*catalog.Instance{{Node: &catalog.Node{}, Service: &catalog.Service{}}}}
+			return prepared.Answer{Result: result, Index: after + 1, Applied: query.Position{Index: after + 1}, Lasts: true}, nil
+		})
+		defer c.Close()
+		expect := func(when string, wantStale bool) {
+			if res, err := c.Execute(t.Context(), authdns.PreparedQuery{Name: "q"}); err != nil || res.Stale != wantStale {
+				t.Errorf("%s, Execute returned Stale = %t and %v", when, res.Stale, err)
+			}
+		}
+		expect("at first", false)
+		<-time.After(10 * time.Second)
+		viewed.Store(2)
+		close(changed)
+		synctest.Wait()
+		viewed.Store(3)
+		expect("1.2 s after the reply was true", false)
+		<-time.After(time.Second)
+		expect("2.2 s after the reply was true", true)
 	})
 }
 
