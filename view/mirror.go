@@ -238,8 +238,10 @@ func (m *Mirror) Stats() MirrorStats {
 	}
 	st.Connected, st.Relayed = m.upstream.connected(), len(m.downstream.sessions)
 	st.Names, st.Pending, st.Index = len(m.entries.bySubject)-len(m.entries.pending), len(m.entries.pending), m.index.hashes.len()
-	if e := m.zones.list.Load(); e != nil && !e.removed {
-		st.Names-- // exclude the list of DNS zones, to which every agent subscribes
+	for _, e := range []*entry{m.zones.list.Load(), m.queries.list} {
+		if e != nil && !e.removed {
+			st.Names-- // every agent subscribes to these lists
+		}
 	}
 	st.Full = FullStats{m.full.state, m.full.proof != nil, len(m.full.names), m.full.bytes}
 	return st
