@@ -66,9 +66,12 @@ func TestFirstServerPutBack(t *testing.T) {
 			f.T.Fatalf("the saved histories are %v, %v; want one", saved, err)
 		}
 		harness.Must(f.T, os.Remove(saved[0]))
-		if got := f.Insist("web1", "GET /v1/operator/raft/forks", ""); strings.TrimSpace(got) != `{"Servers":[]}` {
-			f.T.Errorf("after the file is gone, the servers report %s", got)
-		}
+		f.Eventually(5*time.Second, "after the file is gone", func() error { // the others learn in their next round that fra1 is no rival
+			if got := f.Insist("web1", "GET /v1/operator/raft/forks", ""); strings.TrimSpace(got) != `{"Servers":[]}` {
+				return fmt.Errorf("the servers report %s", got)
+			}
+			return nil
+		})
 	})
 }
 
