@@ -124,10 +124,10 @@ func TestNearestOutlastsRestartWithoutServers(t *testing.T) {
 		s.Prepare("1s1", "q", query.Service{Service: "db", Failover: query.Failover{NearestN: 1}})
 		s.Eventually(10*time.Minute, "the order", s.Answers("1c1", "q.query", "NOERROR 10.9.0.3"))
 		s.Expect("the other one", "1c1", "db.service.dc2", "NOERROR 10.9.0.2")
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // G2 allows a second for the names to reach the disk
 		s.Down("1s1", "1c1")
 		s.Up("1c1")
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the saved names turn stale
 		s.Expect("restarted", "1c1", "q.query", "NOERROR stale 10.9.0.3")
 	})
 }
