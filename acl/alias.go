@@ -24,9 +24,15 @@ func Alias(accessor, secret, siteID string) string {
 // IsAlias reports whether a request's token has the form of an alias.
 func IsAlias(token string) bool { return strings.HasPrefix(token, aliasPrefix) }
 
+// AliasAccessor returns the accessor ID that an alias names. It does not verify the alias.
+func AliasAccessor(alias string) string {
+	accessor, _, _ := strings.Cut(strings.TrimPrefix(alias, aliasPrefix), ":")
+	return accessor
+}
+
 // Unalias returns the secret behind a branch's alias, or InvalidAlias. secretOf returns "" for an unknown token.
 func Unalias(alias, siteID string, secretOf func(accessor string) string) string {
-	accessor, _, _ := strings.Cut(strings.TrimPrefix(alias, aliasPrefix), ":")
+	accessor := AliasAccessor(alias)
 	secret := secretOf(accessor)
 	if secret == "" || !hmac.Equal([]byte(alias), []byte(Alias(accessor, secret, siteID))) {
 		return InvalidAlias

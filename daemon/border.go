@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"slices"
 	"time"
@@ -39,8 +40,19 @@ func (d *Daemon) newGate() *border.Gate {
 	return &border.Gate{
 		Site: d.keeper.State().Self.Site, Ledger: func() *trust.Ledger { return d.keeper.State().Ledger },
 		Tokens: d.srv, DNSToken: d.tokens.DNS, ReplicationToken: d.srv.Config.ACL.ReplicationToken,
-		Linked: linkedDatacenter, RequireServer: d.mux.RequireServer, WaitIndex: d.store.WaitIndex,
+		Linked: linkedDatacenter, Dialer: d.dialer, RequireServer: d.mux.RequireServer, WaitIndex: d.store.WaitIndex,
 	}
+}
+
+func (d *Daemon) dialer(c net.Conn) *trust.Machine {
+	t, ok := c.(*tls.Conn)
+	if !ok {
+		return nil
+	}
+	if m, err := d.keeper.State().Ledger.Recognize(t.ConnectionState().PeerCertificates); err == nil {
+		return m
+	}
+	return nil
 }
 
 func linkedDatacenter(c net.Conn) string {

@@ -27,14 +27,20 @@ func (sub *relaySubscription) endEvent(why Event) Event {
 	return why
 }
 
+// RefusesToken reports whether e ends a subscription or a full copy because of the subscriber's token.
+func (e Event) RefusesToken() bool {
+	return (e.End == EndDenied && e.Refused != "") || (e.Full != nil && e.Full.State == FullToken)
+}
+
 // ForOtherToken returns the event for a subscriber whose names are read with the server's token instead of its own. A refusal of that
 // token becomes a fault of the server, so that the subscriber keeps its names and its full copy.
 func (e Event) ForOtherToken() Event {
 	switch {
-	case e.End == EndDenied && e.Refused != "":
-		e.End, e.Refused = EndUnavailable, RefusedOther
-	case e.Full != nil && e.Full.State == FullToken:
+	case !e.RefusesToken():
+	case e.Full != nil:
 		e.Full = &Progress{State: FullWaiting}
+	default:
+		e.End, e.Refused = EndUnavailable, RefusedOther
 	}
 	return e
 }

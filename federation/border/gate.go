@@ -1,7 +1,7 @@
 // Package border decides what crosses between enrolled datacenters.
 //
 // The tables in operations.go list the calls that a branch may make and get. outbound.go applies them to what a server sends, and
-// inbound.go to what it receives. The hub's half is enough to protect the other datacenters. The branch's half protects the names
+// inbound.go and subscriber.go to what it receives. The hub's half is enough to protect the other datacenters. The branch's half protects the names
 // from strangers at the branch. docs/internals/enrolment.md has the design.
 package border
 
@@ -33,6 +33,8 @@ type Gate struct {
 	DNSToken, ReplicationToken func() string
 	// Linked returns the certificate-verified datacenter of a stream on a link, or "" for any other connection.
 	Linked func(net.Conn) string
+	// Dialer returns the recorded machine whose key has opened a TLS connection, or nil.
+	Dialer func(net.Conn) *trust.Machine
 	// RequireServer returns an error unless a connection comes from a server of this datacenter.
 	RequireServer func(net.Conn) error
 	// WaitIndex waits until this server has applied a raft index.

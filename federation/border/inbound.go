@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/memory"
 	"consul.internal/rpc"
-	"consul.internal/rpc/push"
 	"consul.internal/rpc/remote"
-	"consul.internal/view"
 )
 
 // confirmTimeout bounds the wait for the own leader before an alias is denied. It leaves the branch the time to ask another server.
@@ -95,10 +92,21 @@ func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *
 // Another server of the hub may have made the alias from a secret that this one has not applied, and a server that was just cut off
 // does not know that it lags. A denial makes the hub drop the branch's names (G2). So an alias is invalid only in a state that a
 // leader has confirmed. The leader confirms concurrent reads in one round.
+//
+// The DNS token of a server of the hub has a valid alias under any secret, because that server may have missed a new one. Only the hub's
+// servers can send an alias, and they check the secret first.
 func (g *Gate) unalias(ctx context.Context, next rpc.Caller, branch, alias string) (string, error) {
 	id, _ := g.branch(branch)
 	if secret := acl.Unalias(alias, id, g.Tokens.SecretOf); secret != acl.InvalidAlias || alias == acl.InvalidAlias {
 		return secret, nil
+	}
+	for _, m := range g.Ledger().ServersOf(g.Site) {
+		if m.Accessors.DNS != acl.AliasAccessor(alias) {
+			continue
+		}
+		if secret := g.Tokens.SecretOf(m.Accessors.DNS); secret != "" {
+			return secret, nil
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
@@ -128,68 +136,4 @@ func (h handler) ServeStream(ctx context.Context, name string, s rpc.Stream) err
 		return errFromBranch(h.gate.Linked(c), name)
 	}
 	return h.next.ServeStream(ctx, name, s)
-}
-
-// Subscribe serves the subscriptions of a branch with this server's DNS token.
-func (g *Gate) Subscribe(next push.Subscribe) push.Subscribe {
-	if g == nil {
-		return next
-	}
-	return func(ctx context.Context, r push.Request, wake func()) (view.Subscriber, error) {
-		c := rpc.ConnFrom(ctx)
-		if g.FromBranch(c) {
-			r.Node = ""
-		}
-		s, err := next(ctx, r, wake)
-		if err != nil {
-			return nil, err
-		}
-		return &subscriber{Subscriber: s, gate: g, conn: c}, nil
-	}
-}
-
-type subscriber struct {
-	view.Subscriber
-	gate *Gate
-	conn net.Conn
-	lent atomic.Bool // the latest subscription uses this server's token; a mirror has one token for all of them
-
-	secret atomic.Pointer[string] // the secret that was lent last
-}
-
-// lend returns this server's DNS token. A new root replaces its secret, and the branch cannot know that, so lend also moves the earlier
-// subscriptions to the present secret.
-func (s *subscriber) lend() string {
-	now := s.gate.DNSToken()
-	if former := s.secret.Swap(&now); former != nil && *former != now {
-		s.Renew(*former, now)
-	}
-	return now
-}
-
-func (s *subscriber) Send(a view.Ask) error {
-	branch := s.gate.FromBranch(s.conn)
-	lent := branch && a.Secret == ""
-	switch {
-	case lent:
-		a.Secret = s.lend()
-	case branch, s.gate.misusesAlias(s.conn, a.Secret):
-		a.Secret = acl.InvalidAlias
-	}
-	if !a.Stop && !a.More {
-		s.lent.Store(lent)
-	}
-	return s.Subscriber.Send(a)
-}
-
-// Next reports a refusal of the lent token as this server's failure, so that the branch keeps its cached names and tries another server.
-func (s *subscriber) Next(beat bool) (view.Event, bool, time.Time, error) {
-	if beat && s.lent.Load() {
-		s.lend()
-	}
-	e, ok, again, err := s.Subscriber.Next(beat)
-	if s.lent.Load() {
-		e = e.ForOtherToken()
-	}
-	return e, ok, again, err
 }

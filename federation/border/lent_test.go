@@ -3,14 +3,17 @@ package border
 import (
 	"context"
 	"errors"
+	"net"
 	"reflect"
 	"testing"
 	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/rpc/push"
+	"consul.internal/test/harness"
 	"consul.internal/view"
 )
 
@@ -115,6 +118,90 @@ func TestLaggingServerPassesOnNoRefusal(t *testing.T) {
 		remote := callerFunc(func(context.Context, string, any, any) error { return c.remote })
 		if _, err := rpc.Call(t.Context(), g.To("ams", remote), rpc.QueryExecute, new(rpc.QueryExecuteRequest)); !errors.Is(err, c.want) {
 			t.Errorf("the server lags: %t, and the remote datacenter says %v: got %v, want %v", c.missed, c.remote, err, c.want)
+		}
+	}
+}
+
+// renewing has the DNS token of one server, and records the secrets of a session.
+type renewing struct {
+	globalTokens
+	repeating
+	accessor, secret string
+	subscribed       string
+}
+
+func (r *renewing) SecretOf(accessor string) string {
+	return map[string]string{r.accessor: r.secret}[accessor]
+}
+
+func (r *renewing) Send(a view.Ask) error {
+	r.subscribed = a.Secret
+	return nil
+}
+
+func (r *renewing) Renew(from, to string) {
+	if r.subscribed == from {
+		r.subscribed = to
+	}
+}
+
+func TestServerNeedsNoPresentSecret(t *testing.T) {
+	fra, ams := trust.Site{ID: "1", Datacenter: "fra"}, trust.Site{ID: "2", Datacenter: "ams"}
+	machine := func(site trust.Site, server bool) *trust.Machine {
+		return &trust.Machine{Site: site, Server: server, Accessors: trust.Tokens{DNS: "own"}}
+	}
+	revoked := machine(ams, true)
+	revoked.Revoked = time.Unix(1, 0)
+	former, other := trust.NewTokenSecret("own", 1), trust.NewTokenSecret("other", 1)
+	for name, c := range map[string]struct {
+		sender     *trust.Machine
+		link       string // "" for a direct connection
+		sent, want string
+	}{
+		"a server":                       {machine(ams, true), "", former, "present"},
+		"a server on a link":             {machine(ams, true), "ams", former, "present"},
+		"a server with another token":    {machine(ams, true), "", other, other},
+		"a revoked server on a link":     {revoked, "ams", former, former},
+		"another datacenter on a link":   {machine(ams, true), "lon", former, former},
+		"a client agent":                 {machine(ams, false), "", former, former},
+		"a server of the own datacenter": {machine(fra, true), "", former, former},
+	} {
+		r := &renewing{accessor: "own", secret: "present"}
+		g := hub()
+		g.Site, g.Tokens, g.Ledger = fra, r, func() *trust.Ledger { return trust.Of(c.sender) }
+		g.Linked, g.Dialer = func(net.Conn) string { return c.link }, func(net.Conn) *trust.Machine { return c.sender }
+		s := harness.Good(g.Subscribe(func(context.Context, push.Request, func()) (view.Subscriber, error) {
+			return r, nil
+		})(t.Context(), push.Request{}, nil))(t)
+		harness.Must(t, s.Send(view.Ask{Secret: c.sent}))
+		if r.subscribed != c.want {
+			t.Errorf("%s has subscribed with %q, want %q", name, r.subscribed, c.want)
+		}
+		if c.want != "present" {
+			continue
+		}
+		r.event = view.Event{End: view.EndDenied, Refused: view.RefusedToken}
+		if e, _, _, err := s.Next(false); err != nil || !e.RefusesToken() {
+			t.Errorf("%s gets %+v and %v for a blocked token, want the refusal", name, e, err)
+		}
+		r.secret = "next"
+		if e, _, _, err := s.Next(false); !errors.Is(err, errRenewed) || r.subscribed != "next" {
+			t.Errorf("%s gets %+v and %v when its secret ends, and has %q; want a new session", name, e, err, r.subscribed)
+		}
+	}
+}
+
+// TestAliasOfFormerSecret checks that only the DNS token of one of the hub's servers keeps its alias under a new secret.
+func TestAliasOfFormerSecret(t *testing.T) {
+	g := hub()
+	shop := &trust.Machine{Server: true, Site: trust.Site{ID: "1", Datacenter: "shop", Branch: true}, Accessors: trust.Tokens{DNS: "branch"}}
+	ledger := trust.Of(shop, &trust.Machine{Server: true, Site: g.Site, Accessors: trust.Tokens{DNS: "dns", Replication: "replication"}})
+	g.Ledger, g.WaitIndex = func() *trust.Ledger { return ledger }, func(context.Context, uint64) error { return nil }
+	leader := callerFunc(func(context.Context, string, any, any) error { return nil })
+	for accessor, want := range map[string]string{"dns": "present", "replication": acl.InvalidAlias, "branch": acl.InvalidAlias} {
+		g.Tokens = &renewing{accessor: accessor, secret: "present"}
+		if got, err := g.unalias(t.Context(), leader, "shop", acl.Alias(accessor, "former", "1")); got != want || err != nil {
+			t.Errorf("the token %s resolves to %q and %v, want %q", accessor, got, err, want)
 		}
 	}
 }
