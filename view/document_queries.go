@@ -34,7 +34,7 @@ func (f *queryFollower) subscribe() {
 	f.asked = time.Now()
 	if e, err := f.entries.want(QueriesSubject()); err == nil && e != f.list { // on error, a later heartbeat retries
 		e.pins++
-		delete(f.entries.pending, e) // no query waits for it
+		f.entries.expect(e)
 		f.list = e
 	}
 }

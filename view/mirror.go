@@ -31,7 +31,7 @@ import (
 //     see upstream.awaited.
 //   - Awaiting a restore: the servers form a new cluster. Names missing from that cluster are served as stale; see restoreWindow.
 //
-// The full copy has its own FullState.
+// The full copy has its own FullState, and each name its entryState.
 //
 // Mirror itself has the life cycle, the lookups, the status and the change of the token. The rest is in parts, each of which lists the
 // other parts that it uses. Events flow from the connector through the receiver into the entries, and on to lookups and to downstream.
@@ -237,9 +237,9 @@ func (m *Mirror) Stats() MirrorStats {
 		Refused: m.entries.refusedLookups, Timeouts: m.timeouts,
 	}
 	st.Connected, st.Relayed = m.upstream.connected(), len(m.downstream.sessions)
-	st.Names, st.Pending, st.Index = len(m.entries.bySubject)-len(m.entries.pending), len(m.entries.pending), m.index.hashes.len()
+	st.Names, st.Pending, st.Index = len(m.entries.bySubject)-len(m.entries.byState[statePending]), len(m.entries.byState[statePending]), m.index.hashes.len()
 	for _, e := range []*entry{m.zones.list.Load(), m.queries.list} {
-		if e != nil && !e.removed {
+		if e != nil && !e.removed() {
 			st.Names-- // every agent subscribes to these lists
 		}
 	}

@@ -16,7 +16,7 @@ import (
 //
 // Invariants:
 //   - An entry is in bySubject from add until remove. Its holders may still read it afterwards, but want creates a new one.
-//   - pending holds only entries without a value, and lookup only entries with a value. Both are subsets of bySubject.
+//   - lookup holds only entries with a value. It and the sets of byState are subsets of bySubject.
 //   - A charged entry counts against the Budget's memory, and is saved. A reserved entry holds one of the Budget's subscriptions.
 //   - The listeners hear of each change of content before mu is released.
 //
@@ -26,13 +26,11 @@ import (
 type entryTable struct {
 	entryDeps
 
-	bySubject   map[Subject]*entry
-	pending     map[*entry]struct{}  // entries awaiting their first answer
-	provisional map[*entry]struct{}  // subscribed entries that follow the full copy; see mirror_provisional.go
-	arriving    map[*entry]time.Time // entries with an incomplete update, and when it began; see mirror_suspended.go
-	lookup      lookup
-	mentioned   *nameSet // hashes of names known from events to exist, even if not yet in the name index
-	listeners   listeners
+	bySubject map[Subject]*entry
+	byState   stateIndex
+	lookup    lookup
+	mentioned *nameSet // hashes of names known from events to exist, even if not yet in the name index
+	listeners listeners
 
 	sweepWanted    chan struct{} // requests a sweep; capacity 1
 	refusedLookups uint64        // MirrorStats.Refused
@@ -57,8 +55,8 @@ type entryDeps struct {
 
 func newEntryTable(deps entryDeps) entryTable {
 	return entryTable{
-		entryDeps: deps, bySubject: map[Subject]*entry{}, pending: map[*entry]struct{}{}, mentioned: newNameSet(),
-		provisional: map[*entry]struct{}{}, arriving: map[*entry]time.Time{}, sweepWanted: make(chan struct{}, 1),
+		entryDeps: deps, bySubject: map[Subject]*entry{}, byState: newStateIndex(), mentioned: newNameSet(),
+		sweepWanted: make(chan struct{}, 1),
 	}
 }
 
@@ -72,7 +70,7 @@ func (t *entryTable) want(s Subject) (*entry, error) {
 		if t.budget.pauses(Name{t.cfg.Datacenter, s}) {
 			return nil, t.errOversized(s)
 		}
-		if len(t.pending) >= t.cfg.Pending && !t.dropPending() {
+		if len(t.byState[statePending]) >= t.cfg.Pending && !t.dropPending() {
 			t.refusedLookups++
 			return nil, t.errUnknown(s, "too many other names wait for an answer")
 		}
@@ -90,14 +88,14 @@ func (t *entryTable) want(s Subject) (*entry, error) {
 
 // settle removes an entry or ends its subscription, if no lookup needs it any more.
 func (t *entryTable) settle(e *entry) {
-	if e.waiters > 0 || e.pins > 0 || e.removed {
+	if e.waiters > 0 || e.pins > 0 || e.removed() {
 		return
 	}
 	v := e.value.Load()
 	switch {
 	case v == nil:
 		// Keep the entry unless pending slots are scarce: a late answer can serve the next lookup.
-		if len(t.pending) > t.cfg.Pending/2 {
+		if len(t.byState[statePending]) > t.cfg.Pending/2 {
 			t.remove(e, nil)
 		}
 	case v.absent():
@@ -115,7 +113,7 @@ func (t *entryTable) settle(e *entry) {
 func (t *entryTable) add(s Subject) *entry {
 	e := &entry{owner: t, subject: s, since: time.Now()}
 	t.bySubject[s] = e
-	t.pending[e] = struct{}{}
+	t.byState.move(e, statePending)
 	t.sweepSoon()
 	return e
 }
@@ -123,19 +121,26 @@ func (t *entryTable) add(s Subject) *entry {
 // addSaved creates an entry with a value from disk, and returns any entries that exceed the budget.
 func (t *entryTable) addSaved(s Subject, v *value) []*entry {
 	e := t.add(s)
-	delete(t.pending, e)
 	e.used.Store(t.clock.Wall(v.asOf).Unix())
 	e.value.Store(v)
+	t.byState.move(e, stateLastKnown)
 	t.mentioned.add(s.hash())
 	e.charged = true
 	t.lookup.set(e, true)
 	return t.budget.charge(e, v.weight())
 }
 
+// expect keeps a list that the mirror follows by itself from counting as pending, because no query waits for it.
+func (t *entryTable) expect(e *entry) {
+	if e.state == statePending {
+		t.byState.move(e, stateExpected)
+	}
+}
+
 // dropPending removes one pending entry that no lookup waits for. It returns false if
 // there is none.
 func (t *entryTable) dropPending() bool {
-	for e := range t.pending {
+	for e := range t.byState[statePending] {
 		if e.waiters == 0 && e.pins == 0 {
 			t.remove(e, nil)
 			return true
@@ -164,10 +169,11 @@ func (t *entryTable) dropAbsent(e *entry) bool {
 // remove deletes an entry from memory and disk. If the given error is non-nil, waiting lookups
 // fail with it.
 func (t *entryTable) remove(e *entry, failed error) {
-	if e.removed {
+	if e.removed() {
 		return
 	}
-	e.removed, e.failed = true, failed
+	t.byState.move(e, stateRemoved)
+	e.failed = failed
 	if Refused(failed) {
 		t.onRefused(e)
 	}
@@ -182,7 +188,6 @@ func (t *entryTable) remove(e *entry, failed error) {
 	}
 	t.mentioned.remove(e.subject.hash())
 	delete(t.bySubject, e.subject)
-	delete(t.pending, e)
 	t.lookup.set(e, false)
 	t.listeners.notify(e.subject.Kind, e.subject.Name)
 	if e.charged {
@@ -252,8 +257,6 @@ func (t *entryTable) unsubscribe(e *entry) {
 		e.seq, e.stop, e.parts, e.actual = 0, true, nil, nil
 		t.upstream.enqueue(e)
 	}
-	delete(t.provisional, e)
-	delete(t.arriving, e)
 	t.detach(e)
 }
 
@@ -265,6 +268,7 @@ func (t *entryTable) detach(e *entry) {
 		e.value.Store(&still)
 		t.listeners.notify(e.subject.Kind, e.subject.Name)
 	}
+	t.byState.followValue(e)
 }
 
 // forget evicts over-budget entries from their mirrors. The caller must not hold any mirror's mu.
@@ -279,7 +283,7 @@ func forget(excess []*entry) {
 // wakePending wakes the lookups of pending names so that they recompute their deadlines, which are shorter once the datacenter is
 // lost.
 func (t *entryTable) wakePending() {
-	for e := range t.pending {
+	for e := range t.byState[statePending] {
 		e.wake()
 	}
 }
@@ -297,8 +301,7 @@ func (t *entryTable) setValue(e *entry, old, now *value) []*entry {
 	} else {
 		t.listeners.notify(e.subject.Kind, e.subject.Name)
 	}
-	delete(t.pending, e)
-	delete(t.provisional, e)
+	t.byState.followValue(e)
 	if now.absent() {
 		if e.pins == 0 {
 			t.remove(e, nil)
@@ -343,7 +346,7 @@ func (t *entryTable) sweepSoon() { notify.Signal(t.sweepWanted) }
 
 func (t *entryTable) sweepPending(now time.Time) {
 	const grace = 2 * time.Second // long enough for a user to retry the query
-	for e := range t.pending {
+	for e := range t.byState[statePending] {
 		arriving := e.parts != nil && t.upstream.connected() // the next lookup would begin the transfer again
 		if e.waiters == 0 && e.pins == 0 && !arriving && now.Sub(e.since) > grace {
 			t.remove(e, nil)
@@ -366,7 +369,7 @@ func (t *entryTable) sweepIdle(now time.Time) {
 // recall replaces e's value with the full copy's value, if the copy is newer.
 func (t *entryTable) recall(e *entry) {
 	old := e.value.Load()
-	if t.full.budget == nil || e.removed || (old != nil && t.upstream.current(old)) {
+	if t.full.budget == nil || e.removed() || (old != nil && t.upstream.current(old)) {
 		return
 	}
 	v := t.full.lastKnown(e.subject, t.index)
@@ -388,7 +391,9 @@ func (t *entryTable) adopt(e *entry, v *value) {
 	}
 	v.kept = old != nil && old.kept // or keptNames.sweep would never ask for the name again
 	e.value.Store(v)
-	delete(t.pending, e)
+	if e.state != stateProvisional {
+		t.byState.followValue(e)
+	}
 	t.lookup.set(e, true)
 	t.listeners.notify(e.subject.Kind, e.subject.Name)
 	if v.absent() {

@@ -20,9 +20,9 @@ type entry struct {
 	renewed    atomic.Int64          // when the subscription began, in Unix nanoseconds
 	used       atomic.Int64          // last lookup, in Unix seconds
 
+	state    entryState
 	builtin  bool          // entry for the name index or the WaitIndex probe; needs no subscription slot
 	reserved bool          // holds a subscription slot in the budget; if false, unsubscribes after the first answer
-	removed  bool          // no longer in the mirror
 	charged  bool          // counts against the budget's name and byte limits, and is saved to disk
 	noWait   bool          // the datacenter is lost, and the relay has not yet reported whether it has the name
 	queued   bool          // in the outbox
@@ -38,10 +38,11 @@ type entry struct {
 	// actual is the version to which the server's next changes apply. It is set while lookups get a different value, which comes
 	// from a former cluster, from the full copy, or from before the outage of the agent's node.
 	actual *value
-	parts  *Event   // received parts of a large event
-	weight int      // estimated size of parts in bytes
-	summed *Service // the last argument of sumOf
-	sum    uint64   // cached fingerprint of summed
+	parts  *Event    // received parts of a large event
+	began  time.Time // when the first of parts arrived
+	weight int       // estimated size of parts in bytes
+	summed *Service  // the last argument of sumOf
+	sum    uint64    // cached fingerprint of summed
 
 	relayed map[*relaySubscription]struct{} // downstream subscriptions served through the Relay
 }
@@ -99,7 +100,7 @@ func (en *entry) join(e Event, limit int) (*Event, error) {
 			return &e, nil
 		}
 		e.Changes, e.Added, e.Removed = slices.Clip(e.Changes), slices.Clip(e.Added), slices.Clip(e.Removed) // the sender may share them
-		en.parts, en.weight = &e, weight
+		en.parts, en.began, en.weight = &e, time.Now(), weight
 		return nil, nil
 	}
 	if en.weight += weight; en.weight > limit {

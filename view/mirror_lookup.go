@@ -215,7 +215,7 @@ func (m *Mirror) fetch(ctx context.Context, s Subject) (*value, error) {
 		return nil, ErrWouldWait
 	}
 	v, err := m.await(ctx, e, began, answered)
-	if err != nil || !e.removed || answered(v) || !time.Now().Before(m.waitUntil(e, began)) {
+	if err != nil || !e.removed() || answered(v) || !time.Now().Before(m.waitUntil(e, began)) {
 		return v, err
 	}
 	// The entry was evicted before its answer came.
@@ -309,7 +309,7 @@ func (m *Mirror) await(ctx context.Context, e *entry, began time.Time, done func
 			return nil, e.failed
 		case v != nil && (over || done(v) || !e.subscribed.Load()):
 			return v, nil
-		case over || e.removed:
+		case over || e.removed():
 			m.timeouts++
 			return nil, m.errLate(e.subject)
 		}

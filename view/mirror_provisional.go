@@ -23,7 +23,7 @@ func (t *entryTable) answerFromCopy(e *entry) {
 	if v == nil || (old != nil && (!old.position.sameLife(v.position) || v.position.before(old.resume()))) {
 		return
 	}
-	t.provisional[e] = struct{}{}
+	t.byState.move(e, stateProvisional)
 	t.setProvisional(e, v)
 }
 
@@ -33,23 +33,17 @@ func (t *entryTable) setProvisional(e *entry, v *value) {
 	t.adopt(e, v)
 }
 
-func (t *entryTable) isProvisional(e *entry) bool {
-	_, is := t.provisional[e]
-	return is
-}
-
 // followCopy passes the full copy's changes on to the provisional entries, or suspends these if the copy is not current. It also
 // answers the pending entries that the copy has gained, because the name index lists them before their subscriptions answer.
 func (t *entryTable) followCopy() {
-	for e := range t.pending {
+	for e := range t.byState[statePending] {
 		if e.subscribed.Load() {
 			t.answerFromCopy(e)
 		}
 	}
-	for e := range t.provisional {
+	for e := range t.byState[stateProvisional] {
 		switch {
 		case t.full.state != FullCurrent:
-			delete(t.provisional, e)
 			t.suspend(e)
 		case t.full.content(e.subject) != e.value.Load().content:
 			t.setProvisional(e, t.full.value(e.subject))

@@ -61,7 +61,7 @@ func (r *receiver) attach(peer Peer) *serverSession {
 		}
 	}
 	r.upstream.resubscribe(r.index.entry)
-	for e := range r.entries.pending {
+	for e := range r.entries.byState[statePending] {
 		r.upstream.resubscribe(e)
 	}
 	for _, e := range r.entries.bySubject {

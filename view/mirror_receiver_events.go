@@ -109,7 +109,7 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		r.zones.keepHidden(complete)
 	}
 	old := en.value.Load()
-	if r.entries.isProvisional(en) && complete.Position.before(old.resume()) {
+	if en.state == stateProvisional && complete.Position.before(old.resume()) {
 		r.upstream.resubscribe(en) // a relay has sent the change of its copy first
 		return nil, nil
 	}

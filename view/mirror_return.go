@@ -51,7 +51,7 @@ func (r *receiver) awaitsReturn(e *entry, old, now *value) bool {
 // endReturnWait gives the waiting entries their actual values, and returns any entries that exceed the budget.
 func (r *receiver) endReturnWait() (excess []*entry) {
 	for e := range r.returning.entries {
-		if now := e.actual; now != nil && !e.removed && r.upstream.current(now) && !r.restore.inherited(e) {
+		if now := e.actual; now != nil && !e.removed() && r.upstream.current(now) && !r.restore.inherited(e) {
 			e.actual = nil
 			excess = append(excess, r.entries.setValue(e, e.value.Load(), now)...)
 		}

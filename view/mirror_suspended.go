@@ -18,10 +18,8 @@ func (t *entryTable) suspend(e *entry) {
 
 // noteParts records whether an update of e is incomplete, after a part has arrived.
 func (t *entryTable) noteParts(e *entry) {
-	if _, begun := t.arriving[e]; e.parts == nil {
-		delete(t.arriving, e)
-	} else if !begun {
-		t.arriving[e] = time.Now()
+	if e.state != stateProvisional {
+		t.byState.followValue(e)
 	}
 }
 
@@ -31,22 +29,17 @@ func (t *entryTable) noteParts(e *entry) {
 // If an update takes long, the Relay ends its subscriptions to that name, so that heartbeats confirm the other names again. A subscriber
 // keeps its last known answer, and subscribes again at its next lookup.
 func (t *entryTable) suspendArriving() {
-	for e, began := range t.arriving {
-		if e.parts == nil { // the subscription was replaced
-			delete(t.arriving, e)
-			continue
-		}
-		if t.isProvisional(e) {
-			continue
-		}
-		t.suspend(e)
-		if time.Since(began) < relayPatience {
-			continue
-		}
-		for sub := range e.relayed {
-			if sub.unconfirmed {
-				sub.confirmed(true)
-				sub.end(Event{End: EndLimit})
+	for _, state := range [...]entryState{stateArriving, statePending} { // a Relay's subscriber may have a value for a pending entry
+		for e := range t.byState[state] {
+			if state == statePending && e.parts == nil {
+				continue
+			}
+			t.suspend(e) // also if a new Ask has replaced the subscription: the value still lacks the update
+			for sub := range e.relayed {
+				if sub.unconfirmed && e.parts != nil && time.Since(e.began) >= relayPatience {
+					sub.confirmed(true)
+					sub.end(Event{End: EndLimit})
+				}
 			}
 		}
 	}
@@ -56,7 +49,7 @@ func (t *entryTable) suspendArriving() {
 // the next Ask is answered. That takes seconds on a far path with losses, as after a new secret.
 func (r *receiver) discard(e *entry) {
 	switch x := r.index; {
-	case !e.subscribed.Load(), r.entries.isProvisional(e):
+	case !e.subscribed.Load(), e.state == stateProvisional:
 	case e != x.entry:
 		r.entries.suspend(e)
 	case x.absent != nil:

@@ -20,7 +20,7 @@ func (m *Mirror) sweep() {
 			m.mu.Lock()
 			m.entries.sweepPending(now)
 			m.kept.sweep(now)
-			if len(m.entries.pending) > 0 || m.restore.kept {
+			if len(m.entries.byState[statePending]) > 0 || m.restore.kept {
 				m.entries.sweepSoon()
 			}
 			m.mu.Unlock()

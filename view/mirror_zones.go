@@ -35,13 +35,13 @@ const zonesRetry = 5 * time.Second
 
 // subscribe starts a permanent subscription to the list of DNS zones, if there is none yet.
 func (f *zoneFollower) subscribe() {
-	if e := f.list.Load(); !f.enabled || (e != nil && !e.removed) {
+	if e := f.list.Load(); !f.enabled || (e != nil && !e.removed()) {
 		return
 	}
 	f.asked = time.Now()
 	if e, err := f.entries.want(ZonesSubject()); err == nil { // on error, a later heartbeat retries
 		e.pins++
-		delete(f.entries.pending, e) // no query waits for it
+		f.entries.expect(e)
 		f.list.Store(e)
 	}
 }

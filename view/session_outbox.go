@@ -97,7 +97,8 @@ func (o *outbox[T]) unmark(t T) {
 		if i := slices.Index(o.queue, t); i >= 0 {
 			o.queue = slices.Delete(o.queue, i, i+1)
 			if o.beat != nil && i < o.beat.after {
-				o.beat.after--
+				// The heartbeat would confirm a change that is no longer sent before it. A new one waits for a replacing subscription.
+				o.beat, o.beatNow = nil, true
 			}
 		}
 	}
