@@ -39,6 +39,8 @@ type Answer struct {
 	NeedsFailover bool `cbor:"-"`
 	// Unknown lists the datacenters that could not be reached. It is set only if no reachable datacenter has an instance.
 	Unknown []string `cbor:"-"`
+
+	refusal error // set only in a tombstone whose result was not empty, but refused
 }
 
 // ErrRefused is wrapped by a Fetch error when the query's ACL token is invalid. It causes the
@@ -188,9 +190,11 @@ func (c *Cache) LastEviction() (_ Eviction, ok bool) {
 // empty drops the entry of a query that now returns no instances or an invalidating error. It leaves a tombstone in c.emptied, so
 // that a lagging server cannot bring the instances back.
 func (c *Cache) empty(k key, a Answer, err error) {
-	if errors.Is(err, fault.NotFound) { // only an up-to-date server returns NotFound
+	if err != nil {
 		a = c.entry(k).answer
-		a.Index, a.Confirmed = a.Index+1, c.cfg.Clock.Now()
+	}
+	if errors.Is(err, fault.NotFound) { // only an up-to-date server returns NotFound
+		a.Index, a.Confirmed, err = a.Index+1, c.cfg.Clock.Now(), nil
 	}
 	c.drop(c.entries[k])
 	if len(c.emptied) >= c.cfg.Names {
@@ -198,7 +202,7 @@ func (c *Cache) empty(k key, a Answer, err error) {
 	}
 	c.emptied[k] = Answer{
 		Result: authdns.Result{Datacenter: a.Datacenter}, Confirmed: a.Confirmed, Index: a.Index, Cluster: a.Cluster,
-		Applied: a.Applied, Remote: a.Remote,
+		Applied: a.Applied, Remote: a.Remote, refusal: err,
 	}
 }
 

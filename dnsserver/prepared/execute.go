@@ -1,6 +1,7 @@
 package prepared
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -238,6 +239,7 @@ func (c *Cache) perform(ctx context.Context, r *run) {
 		c.empty(r.key, a, err)
 	case err == nil && c.revives(r.key, &a):
 		r.result = authdns.Result{Service: a.Service, Datacenter: a.Datacenter, Stale: true, Parent: a.Parent, Executed: a.Executed}
+		r.err = cmp.Or(c.emptied[r.key].refusal, r.err)
 	case err == nil && !gone(a, err) && c.mayStore(r, &a):
 		// Empty results are not cached: query templates match arbitrary names, which would fill the cache.
 		e = c.set(r.key, a)

@@ -2,12 +2,14 @@ package prepared
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
 
 	"go.uber.org/zap"
 
+	"consul.internal/acl"
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/model/catalog"
 	"consul.internal/model/query"
@@ -19,11 +21,12 @@ import (
 type replica struct {
 	reply rpc.QueryExecuteReply
 	floor query.Position // of the last request
+	err   error
 }
 
 func (r *replica) Call(_ context.Context, _ string, in, out any) error {
 	r.floor, *out.(*rpc.QueryExecuteReply) = in.(*rpc.QueryExecuteRequest).Floor, r.reply
-	return nil
+	return r.err
 }
 
 func (r *replica) has(node string, at query.Position, leads bool) {
@@ -103,6 +106,26 @@ func TestEditedQueryDropsFormerService(t *testing.T) {
 			r.reply.Service, r.reply.Unknown = service, []string{"dc2"}
 			if got, err := cache.Execute(t.Context(), ask); (err == nil) != kept || (len(got.Instances) > 0) != kept {
 				t.Errorf("for the service %s: got %+v and the error %v; want the cached instance: %t", service, got, err, kept)
+			}
+		}
+	})
+}
+
+// TestOlderServerAfterRefusal meets a server that has missed both a change and the end of the token.
+func TestOlderServerAfterRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, ask := new(replica), authdns.PreparedQuery{Name: "db"}
+		q := &Servers{Views: newSession{}, Caller: r, Token: func() string { return "" }, AsksPrimary: func() bool { return false }}
+		cache := q.NewCache()
+		defer cache.Close()
+		for _, step := range []struct {
+			index       uint64
+			reply, want error
+		}{{90, nil, nil}, {95, acl.ErrNoToken(), ErrRefused}, {80, nil, ErrRefused}, {100, nil, nil}} {
+			r.has("n", query.Position{Cluster: "a", Index: step.index}, false)
+			r.err = step.reply
+			if got, err := cache.Execute(t.Context(), ask); !errors.Is(err, step.want) || (err == nil) != (len(got.Instances) == 1) {
+				t.Errorf("at index %d: got %+v and the error %v, want the error %v", step.index, got, err, step.want)
 			}
 		}
 	})

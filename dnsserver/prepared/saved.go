@@ -151,7 +151,7 @@ func (c *Cache) content() (owner string, results, tombstones []savedResult) {
 		results = append(results, c.saved(e.key, e.answer))
 	}
 	for k, a := range c.emptied {
-		if a.Index > 0 { // a refusal has no position
+		if a.Index > 0 && a.refusal == nil { // after a restart, it would pass for an empty result
 			tombstones = append(tombstones, c.saved(k, a))
 		}
 	}
