@@ -39,7 +39,8 @@ func (s *Replicator) checkCopies(ctx context.Context, out *promotion.Outcome, re
 	return obstruct(out, obstacle, force)
 }
 
-// lackedKinds lists the kinds that this datacenter has never replicated, each with the datacenters that hold such objects.
+// lackedKinds lists the kinds that this datacenter has never replicated, or of which only others have objects. Each comes with the
+// datacenters that hold such objects.
 func (s *Replicator) lackedKinds(replies map[string]*rpc.ExchangeReply) (lacked []string) {
 	missing, held := s.missingKinds(), s.heldKinds()
 	for _, kind := range s.copiedKinds() {

@@ -40,6 +40,9 @@ func TestExemptions(t *testing.T) {
 			refusal := errors.New(either(inside, "dc2 has become the primary datacenter", "the invitation has expired"))
 			return w.isFromFormerPrimary(&extra{role: trust.NewBranch, refusal: refusal})
 		},
+		model.OnlyEntry: func(w *world, inside bool) bool {
+			return w.lacksOnlyEntry(errors.New("it has never copied the config entries of dc3"), map[bool]int{false: 1}[inside])
+		},
 		model.GlobalTokenAtBranch: func(w *world, inside bool) bool {
 			w.layout = &Layout{Enrolled: true, Linked: []model.Datacenter{dc2}}
 			return w.isRightVerdict(&machine{Agent: model.Agent{DC: dc2}}, !inside, inside)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
+	"time"
 
 	"consul.internal/test/judge/model"
 )
@@ -72,10 +74,28 @@ func (w *world) tryPromotion() {
 // promote runs the command until it succeeds, and reports whether the former primary has handed over.
 func (w *world) promote(dc model.Datacenter) (handover bool) {
 	var outcome struct{ Handover bool }
-	w.decode(w.insist("promote", pick(w.random, w.all(dc)), put(mayPromote, promotePath, nil)), &outcome)
+	through, command := pick(w.random, w.all(dc)), put(mayPromote, promotePath, nil)
+	w.await(func() error {
+		reply, err := w.order(w.t.Context(), "promote", through, command)
+		if err != nil {
+			if w.lacksOnlyEntry(err, w.stateOf(dc).Rows().ConfigEntries()) {
+				command = put(mayPromote, promotePath, struct{ Force bool }{true})
+			}
+			time.Sleep(time.Second)
+			return err
+		}
+		w.decode(reply, &outcome)
+		return nil
+	})
 	w.primary, w.promoted = dc, true
 	w.note("        %s is promoted; handover: %t", dc, outcome.Handover)
 	return outcome.Handover
+}
+
+// lacksOnlyEntry reports whether a promotion was rightly refused because it would delete the last copy of a config entry. A new site gets
+// the entry alone if the primary creates it behind a cut.
+func (w *world) lacksOnlyEntry(refusal error, entries int) bool {
+	return w.exempt(model.OnlyEntry, entries == 0 && strings.Contains(refusal.Error(), "has never copied the config entries of "))
 }
 
 func (w *world) decode(reply []byte, into any) {

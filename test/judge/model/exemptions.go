@@ -65,6 +65,7 @@ const (
 	NewerSite           Exemption = "a site is newer than a snapshot"
 	NoDNSToken          Exemption = "an agent has no DNS token"
 	NoZoneList          Exemption = "an agent has never had the zones"
+	OnlyEntry           Exemption = "only another site has a config entry"
 	OutsideWait         Exemption = "no wait covers an agent"
 	PartlyUndone        Exemption = "a partial restore has undone a write"
 	RivalSerials        Exemption = "two primaries share a serial"
@@ -331,6 +332,10 @@ func RunExemptions() []Terms {
 		Name: NoZoneList, Until: "the agent has used the zone once with its present disk and token",
 		Condition: "A private name goes to the recursors.",
 		Permit:    "docs/reference/resolver.md: an agent that has never received the list of zones cannot know that a name is private.",
+	}, {
+		Name: OnlyEntry, Until: "the operator has added -force",
+		Condition: "A promotion is refused while the candidate has no config entry, and names a datacenter that has some.",
+		Permit:    "G12, and docs/reference/federation.md, which has the operator's step.",
 	}, {
 		Name: OutsideWait, Until: "the drain ends",
 		Condition: "An agent gives a drained instance after a wait, or a report lacks its lookup. " +
