@@ -25,11 +25,27 @@ func TestWANFar(t *testing.T) {
 	for _, l := range layouts() {
 		running.Go(func() { t.Run(string(l), func(t *testing.T) { testFar(t, l) }) })
 	}
+	if *former != "" {
+		running.Go(func() { t.Run("former", farFormer) })
+	}
 	running.Wait()
 }
 
+func farPath() rig.Path { return rig.Path{RoundTrip: 700 * time.Millisecond, Loss: 0.02} }
+
+// farFormer prints the figures of the former release for the same lookups.
+func farFormer(t *testing.T) {
+	e := newEnds(t, "far, former release", asSite, *former, farPath())
+	e.startServers()
+	e.furnish()
+	e.startClient()
+	end := e.startLookups()
+	pause(e.ctx, 5*time.Minute)
+	end()
+}
+
 func testFar(t *testing.T, l layout) {
-	e := newEnds(t, "far", l, harness.Binary(t), rig.Path{RoundTrip: 700 * time.Millisecond, Loss: 0.02})
+	e := newEnds(t, "far", l, harness.Binary(t), farPath())
 	began := time.Now()
 	e.startServers()
 	e.furnish()
@@ -39,8 +55,10 @@ func testFar(t *testing.T, l layout) {
 	e.firstLookups(e.client(0))
 	e.firstLookups(e.client(1))
 
+	endLookups := e.startLookups()
 	load := e.startLoad(e.endAgents())
 	pause(e.ctx, 5*time.Minute)
+	e.judgeLookups(endLookups())
 	o, lost := load.end(), e.losses()
 	figures(t, e.title+": forwarded writes", o.writes, "%v lost=%d", o, len(lost))
 	if len(o.failed)*100 > len(o.writes) {
