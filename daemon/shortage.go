@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"consul.internal/model/condition"
+	"consul.internal/model/query"
+	"consul.internal/view"
 )
 
 // shortages reports what has recently not fitted into the agent's memory.
@@ -21,6 +23,12 @@ func (d *Daemon) shortages() (l condition.List) {
 	if last, ok := d.views.queries.LastEviction(); ok {
 		l.Add(condition.NamesEvicted, "this agent keeps %d instances for prepared queries, so it has dropped the result of %q while that was in use",
 			last.Limit, last.Query)
+	}
+	if d.views.dir != nil {
+		if list, _ := d.views.all.Queries(view.NoWait(), ""); list != nil && list.Withheld {
+			l.Add(condition.QueriesNotPushed, "the definitions of the prepared queries exceed %d KiB, so the servers execute all of them",
+				query.MaxListBytes>>10)
+		}
 	}
 	if last, ok := d.memory.LastRefusal(); ok {
 		l.Add(condition.MessageTooLarge, "a call between agents was refused %s ago: %s", time.Since(last.At).Round(time.Second), last.Text)

@@ -8,7 +8,7 @@ func agentGroup() Group {
 		FileHidden, FileUnreadable, PathOutsideSandbox, PathUnwritable, AgentStopped, NotSetUp, AgentLeaving, AgentSilent,
 		AgentError, OtherAgent, AgentNamedDifferently, ConfigurationNotFound, ConfigurationInvalid, ConfigurationWarning,
 		FileSkipped, ReloadFails, ReloadNeeded, RestartNeeded, DataNotOnVolume, FewOpenFiles, AgentOutdated, AgentUnsupported, ServersOutdated,
-		CheckSandboxed, RegistrationsUnreadable, RequestsWait, NameTooLarge, NamesEvicted, MessageTooLarge,
+		CheckSandboxed, RegistrationsUnreadable, RequestsWait, NameTooLarge, NamesEvicted, QueriesNotPushed, MessageTooLarge,
 		SyncFails, RegistrationsUnsaved, Unchecked, MoreFindings,
 	}}
 }
@@ -33,6 +33,11 @@ var (
 		Code: "names-evicted", Topic: "memory", Severity: Degraded,
 		Meaning: "The agent has dropped names that were in use in the last 15 minutes. It could not answer them in an outage.",
 		Remedy:  do("allow the agent more memory and restart it, or spread the lookups over more agents"),
+	}
+	QueriesNotPushed = Problem{
+		Code: "queries-not-pushed", Topic: "memory", Severity: Advice,
+		Meaning: "The datacenter has too many prepared queries to push them. In an outage, an agent answers only those that it was asked for.",
+		Remedy:  do(`replace similar queries by a template; see "Execution" in docs/reference/queries.md`),
 	}
 	MessageTooLarge = Problem{
 		Code: "message-too-large", Topic: "memory", Severity: Advice,

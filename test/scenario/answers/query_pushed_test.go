@@ -80,6 +80,10 @@ func TestQueryPassesToServersBeforeOutage(t *testing.T) {
 					s.Prepare("1s1", "large", query.Service{Service: "web", Tags: []string{strings.Repeat("t", query.MaxListBytes)}})
 				}
 				time.Sleep(time.Second)
+				_, status := s.Nodes["1s1"].Send("", "GET /v1/agent/status")
+				if strings.Contains(status, "queries-not-pushed") != (name == "outgrown") {
+					t.Errorf("the server's status is %s", status)
+				}
 				s.Down("1s1")
 				time.Sleep(5 * time.Second)
 				s.Expect("without servers", "1c1", "q.query", want)
