@@ -253,8 +253,9 @@ func (t *entryTable) unsubscribe(e *entry) {
 		e.reserved = false
 		t.budget.unsubscribe(e)
 	}
+	e.parts, e.actual = nil, nil
 	if e.seq != 0 {
-		e.seq, e.stop, e.parts, e.actual = 0, true, nil, nil
+		e.seq, e.stop = 0, true
 		t.upstream.enqueue(e)
 	}
 	t.detach(e)

@@ -53,8 +53,11 @@ type pendingBeat struct {
 	position Position
 	age      time.Duration
 	at       time.Time
-	after    int // number of queued subjects to send first
+	after    int // number of queued subjects to send first, or afterAll
 }
+
+// afterAll stands for the subjects that are queued when the transport next asks for an event.
+const afterAll = -1
 
 // maxEnds is the maximum number of refusals in an outbox. Only a broken subscriber that stops
 // reading reaches this limit.
@@ -97,8 +100,7 @@ func (o *outbox[T]) unmark(t T) {
 		if i := slices.Index(o.queue, t); i >= 0 {
 			o.queue = slices.Delete(o.queue, i, i+1)
 			if o.beat != nil && i < o.beat.after {
-				// The heartbeat would confirm a change that is no longer sent before it. A new one waits for a replacing subscription.
-				o.beat, o.beatNow = nil, true
+				o.beat.after = afterAll // it would confirm the change, so it waits for a subscription that replaces t
 			}
 		}
 	}
@@ -142,7 +144,10 @@ func (o *outbox[T]) due(now time.Time, beat bool, pulse func(now time.Time) *pen
 	if o.beat == nil && (beat || o.beatNow) {
 		o.beatNow = false
 		o.beat = pulse(now)
-		o.beat.at, o.beat.after = now, len(o.queue)
+		o.beat.at, o.beat.after = now, afterAll
+	}
+	if o.beat != nil && o.beat.after == afterAll {
+		o.beat.after = len(o.queue)
 	}
 	if len(o.ends) > 0 {
 		return pop(&o.ends), true

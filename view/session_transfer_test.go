@@ -203,3 +203,34 @@ func TestWaitIndexAwaitsTransfer(t *testing.T) {
 		want(t, "after the wait", sizeOf(t, m, "large"), "999")
 	})
 }
+
+// TestEndedTransferLeavesNoParts ends a subscription in the middle of an update, as a relay may. The next answer stands alone.
+func TestEndedTransferLeavesNoParts(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		origin := newServer()
+		origin.apply(5, set("a", "w", "web", ""))
+		far := newNetwork(origin)
+		m := newMirror(t, far, remote)
+		want(t, "at first", say(m, t, "web"), "web: a/w")
+		var added, removed []changefeed.Change
+		for i := range 200 {
+			added, removed = append(added, set("b", fmt.Sprint(i), "web", "")), append(removed, gone("b", fmt.Sprint(i)))
+		}
+		parts := 0
+		far.count(func() {
+			far.edit = func(e *view.Event) bool {
+				if e.Subject == svc("web") {
+					if parts++; parts == 2 {
+						*e = view.Event{Subject: e.Subject, Seq: e.Seq, End: view.EndLimit}
+					}
+				}
+				return true
+			}
+		})
+		origin.apply(6, added...)
+		time.Sleep(time.Second)
+		origin.apply(7, removed...)
+		time.Sleep(time.Second)
+		want(t, "after the next subscription", say(m, t, "web"), "web: a/w")
+	})
+}
