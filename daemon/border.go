@@ -10,6 +10,7 @@ import (
 	"consul.internal/federation/border"
 	"consul.internal/model/trust"
 	"consul.internal/rpc/link"
+	"consul.internal/rpc/wire"
 	"consul.internal/server/backend"
 )
 
@@ -40,7 +41,8 @@ func (d *Daemon) newGate() *border.Gate {
 	return &border.Gate{
 		Site: d.keeper.State().Self.Site, Ledger: func() *trust.Ledger { return d.keeper.State().Ledger },
 		Tokens: d.srv, DNSToken: d.tokens.DNS, ReplicationToken: d.srv.Config.ACL.ReplicationToken,
-		Linked: linkedDatacenter, Dialer: d.dialer, RequireServer: d.mux.RequireServer, WaitIndex: d.store.WaitIndex,
+		Linked: linkedDatacenter, Dialer: d.dialer, Forwarded: wire.IsForwarded,
+		RequireServer: d.mux.RequireServer, WaitIndex: d.store.WaitIndex,
 	}
 }
 

@@ -52,6 +52,8 @@ type ACLResolveRequest struct {
 	Target
 	// FromRemote is set if the request comes from a remote datacenter, where local tokens are not valid.
 	FromRemote bool `cbor:"Abroad"` // the name that earlier releases send
+	// OfServer is set by a branch if a server of its hub has subscribed with the alias in Token. A hub of 0.8.0 ignores it.
+	OfServer bool `cbor:",omitempty"`
 }
 
 // ACLResolveReply carries a token's accessor ID, expiry and policies.

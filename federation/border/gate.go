@@ -21,6 +21,7 @@ type Tokens interface {
 	GlobalAccessor(ctx context.Context, secret string) (string, error)
 	MayHaveMissed(secret string) bool
 	SecretOf(accessor string) string
+	StoredSecretOf(accessor string) string
 }
 
 // Gate checks the calls and subscriptions between an enrolled server and other datacenters. All fields are required.
@@ -35,12 +36,15 @@ type Gate struct {
 	Linked func(net.Conn) string
 	// Dialer returns the recorded machine whose key has opened a TLS connection, or nil.
 	Dialer func(net.Conn) *trust.Machine
+	// Forwarded reports whether another server has passed a connection on. Linked then names that server's datacenter.
+	Forwarded func(net.Conn) bool
 	// RequireServer returns an error unless a connection comes from a server of this datacenter.
 	RequireServer func(net.Conn) error
 	// WaitIndex waits until this server has applied a raft index.
 	WaitIndex func(context.Context, uint64) error
 
-	branches atomic.Pointer[branches]
+	branches   atomic.Pointer[branches]
+	subscribed serverAliases // only at a branch
 }
 
 // branches describes the branches of one ledger. It is computed once per ledger.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"time"
 
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/memory"
+	"consul.internal/model/trust"
 	"consul.internal/rpc"
 	"consul.internal/rpc/remote"
 )
@@ -66,7 +68,9 @@ func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *
 	if in.Datacenter == g.Site.Datacenter {
 		here.DataID = in.DataID
 	}
-	if acl.IsAlias(in.Token) {
+	if secret := g.secretOfServer(in); secret != "" {
+		here.Token = secret
+	} else if acl.IsAlias(in.Token) {
 		secret, err := g.unalias(ctx, next, branch, in.Token)
 		if err != nil {
 			return err
@@ -87,26 +91,28 @@ func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *
 	return nil
 }
 
+// secretOfServer returns the present secret of a server's DNS token, if that server has subscribed at the branch with the alias in the
+// request. The server may have missed a new secret, so the MAC does not count. Otherwise the result is "".
+func (g *Gate) secretOfServer(in *rpc.ACLResolveRequest) string {
+	if !in.OfServer || !acl.IsAlias(in.Token) {
+		return ""
+	}
+	accessor := acl.AliasAccessor(in.Token)
+	if !slices.ContainsFunc(g.Ledger().ServersOf(g.Site), func(m *trust.Machine) bool { return m.Accessors.DNS == accessor }) {
+		return ""
+	}
+	return g.Tokens.StoredSecretOf(accessor)
+}
+
 // unalias returns the secret behind a branch's alias, or acl.InvalidAlias.
 //
 // Another server of the hub may have made the alias from a secret that this one has not applied, and a server that was just cut off
 // does not know that it lags. A denial makes the hub drop the branch's names (G2). So an alias is invalid only in a state that a
 // leader has confirmed. The leader confirms concurrent reads in one round.
-//
-// The DNS token of a server of the hub has a valid alias under any secret, because that server may have missed a new one. Only the hub's
-// servers can send an alias, and they check the secret first.
 func (g *Gate) unalias(ctx context.Context, next rpc.Caller, branch, alias string) (string, error) {
 	id, _ := g.branch(branch)
 	if secret := acl.Unalias(alias, id, g.Tokens.SecretOf); secret != acl.InvalidAlias || alias == acl.InvalidAlias {
 		return secret, nil
-	}
-	for _, m := range g.Ledger().ServersOf(g.Site) {
-		if m.Accessors.DNS != acl.AliasAccessor(alias) {
-			continue
-		}
-		if secret := g.Tokens.SecretOf(m.Accessors.DNS); secret != "" {
-			return secret, nil
-		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()

@@ -130,7 +130,7 @@ type renewing struct {
 	subscribed       string
 }
 
-func (r *renewing) SecretOf(accessor string) string {
+func (r *renewing) StoredSecretOf(accessor string) string {
 	return map[string]string{r.accessor: r.secret}[accessor]
 }
 
@@ -152,7 +152,7 @@ func TestServerNeedsNoPresentSecret(t *testing.T) {
 	}
 	revoked := machine(ams, true)
 	revoked.Revoked = time.Unix(1, 0)
-	former, other := trust.NewTokenSecret("own", 1), trust.NewTokenSecret("other", 1)
+	former, other, unrecorded := trust.NewTokenSecret("own", 1), trust.NewTokenSecret("other", 1), trust.NewTokenSecret("", 1)
 	for name, c := range map[string]struct {
 		sender     *trust.Machine
 		link       string // "" for a direct connection
@@ -163,6 +163,8 @@ func TestServerNeedsNoPresentSecret(t *testing.T) {
 		"a server with another token":    {machine(ams, true), "", other, other},
 		"a revoked server on a link":     {revoked, "ams", former, former},
 		"another datacenter on a link":   {machine(ams, true), "lon", former, former},
+		"a forwarded connection":         {machine(ams, true), "forwarded", former, former},
+		"a server without a record":      {&trust.Machine{Site: ams, Server: true}, "", unrecorded, unrecorded},
 		"a client agent":                 {machine(ams, false), "", former, former},
 		"a server of the own datacenter": {machine(fra, true), "", former, former},
 	} {
@@ -170,6 +172,9 @@ func TestServerNeedsNoPresentSecret(t *testing.T) {
 		g := hub()
 		g.Site, g.Tokens, g.Ledger = fra, r, func() *trust.Ledger { return trust.Of(c.sender) }
 		g.Linked, g.Dialer = func(net.Conn) string { return c.link }, func(net.Conn) *trust.Machine { return c.sender }
+		if c.link == "forwarded" {
+			g.Linked, g.Forwarded = func(net.Conn) string { return "ams" }, func(net.Conn) bool { return true }
+		}
 		s := harness.Good(g.Subscribe(func(context.Context, push.Request, func()) (view.Subscriber, error) {
 			return r, nil
 		})(t.Context(), push.Request{}, nil))(t)
@@ -191,17 +196,26 @@ func TestServerNeedsNoPresentSecret(t *testing.T) {
 	}
 }
 
-// TestAliasOfFormerSecret checks that only the DNS token of one of the hub's servers keeps its alias under a new secret.
+// TestAliasOfFormerSecret checks that an alias outlasts its secret only if a server of the hub has subscribed with it, for its DNS token.
 func TestAliasOfFormerSecret(t *testing.T) {
-	g := hub()
-	shop := &trust.Machine{Server: true, Site: trust.Site{ID: "1", Datacenter: "shop", Branch: true}, Accessors: trust.Tokens{DNS: "branch"}}
-	ledger := trust.Of(shop, &trust.Machine{Server: true, Site: g.Site, Accessors: trust.Tokens{DNS: "dns", Replication: "replication"}})
-	g.Ledger, g.WaitIndex = func() *trust.Ledger { return ledger }, func(context.Context, uint64) error { return nil }
-	leader := callerFunc(func(context.Context, string, any, any) error { return nil })
-	for accessor, want := range map[string]string{"dns": "present", "replication": acl.InvalidAlias, "branch": acl.InvalidAlias} {
-		g.Tokens = &renewing{accessor: accessor, secret: "present"}
-		if got, err := g.unalias(t.Context(), leader, "shop", acl.Alias(accessor, "former", "1")); got != want || err != nil {
-			t.Errorf("the token %s resolves to %q and %v, want %q", accessor, got, err, want)
-		}
+	hubGate, branchGate := hub(), hub()
+	shop := &trust.Machine{Server: true, Site: trust.Site{ID: "1", Datacenter: "shop", Branch: true}}
+	ledger := trust.Of(shop, &trust.Machine{Server: true, Site: hubGate.Site, Accessors: trust.Tokens{DNS: "dns", Replication: "other"}})
+	hubGate.Ledger, branchGate.Ledger = func() *trust.Ledger { return ledger }, func() *trust.Ledger { return ledger }
+	branchGate.Site, branchGate.Linked = shop.Site, func(net.Conn) string { return "fra" }
+	session := harness.Good(branchGate.Subscribe(func(context.Context, push.Request, func()) (view.Subscriber, error) {
+		return repeating{}, nil
+	})(rpc.WithConn(t.Context(), new(net.TCPConn)), push.Request{}, nil))(t)
+	dns, other := acl.Alias("dns", "former", "1"), acl.Alias("other", "former", "1")
+	harness.Must(t, errors.Join(session.Send(view.Ask{Secret: dns}), session.Send(view.Ask{Secret: other})))
+	for alias, want := range map[string]string{dns: "present", other: "", acl.Alias("dns", "guessed", "1"): ""} {
+		hubGate.Tokens = &renewing{accessor: acl.AliasAccessor(alias), secret: "present"}
+		toHub := branchGate.To("fra", callerFunc(func(_ context.Context, _ string, in, _ any) error {
+			if got := hubGate.secretOfServer(in.(*rpc.ACLResolveRequest)); got != want {
+				t.Errorf("%s resolves to %q, want %q", alias, got, want)
+			}
+			return nil
+		}))
+		harness.Good(rpc.Call(t.Context(), toHub, rpc.ACLResolve, &rpc.ACLResolveRequest{Token: alias, OfServer: true}))(t)
 	}
 }

@@ -84,6 +84,10 @@ func (g *Gate) toHub(conn rpc.Caller) callerFunc {
 	return func(ctx context.Context, operation string, in, out any) error {
 		switch token := rpc.TokenOf(in); classOf(operation) {
 		case ofHub:
+			if r, ok := in.(*rpc.ACLResolveRequest); ok {
+				r = new(*r)
+				r.OfServer, in = g.subscribed.has(token), r
+			}
 			return conn.Call(ctx, operation, in, out)
 		case public:
 		case names:

@@ -3,7 +3,10 @@ package border
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,8 +19,8 @@ import (
 )
 
 // Subscribe chooses the secret with which a session of another datacenter is served. A branch gets this server's DNS token. Any other
-// enrolled server gets its own DNS token, under the secret that this server knows. A new root replaces both secrets, and the two ends
-// learn that at different times, so the session must not depend on their agreement.
+// enrolled server gets its own DNS token, under the secret that this server knows, or at a branch under the one that the hub knows. A
+// new root replaces the secrets, and the two ends learn that at different times, so the session must not depend on their agreement.
 func (g *Gate) Subscribe(next push.Subscribe) push.Subscribe {
 	if g == nil {
 		return next
@@ -37,18 +40,40 @@ func (g *Gate) Subscribe(next push.Subscribe) push.Subscribe {
 
 // senders returns the servers of other datacenters that c may come from, without those of branches. A link proves only the datacenter. A
 // forwarded connection proves nothing.
-func (g *Gate) senders(c net.Conn) (servers []*trust.Machine) {
-	if datacenter := g.Linked(c); datacenter != "" {
-		l := g.Ledger()
-		for _, m := range l.Servers {
-			if m.Site.Datacenter == datacenter && m.HoldsRoot() && !l.IsRevoked(m) {
-				servers = append(servers, m)
-			}
-		}
-	} else if m := g.Dialer(c); m != nil && m.HoldsRoot() && m.Site != g.Site {
-		servers = append(servers, m)
+func (g *Gate) senders(c net.Conn) []*trust.Machine {
+	if g.Forwarded(c) {
+		return nil
 	}
-	return servers
+	l, datacenter := g.Ledger(), g.Linked(c)
+	servers := []*trust.Machine{g.Dialer(c)}
+	if datacenter != "" {
+		servers = slices.DeleteFunc(slices.Collect(maps.Values(l.Servers)), func(m *trust.Machine) bool { return m.Site.Datacenter != datacenter })
+	}
+	return slices.DeleteFunc(servers, func(m *trust.Machine) bool {
+		return m == nil || !m.HoldsRoot() || m.Site == g.Site || m.Accessors.DNS == "" || l.IsRevoked(m)
+	})
+}
+
+// serverAliases has the alias with which each server of the hub has last subscribed at this branch, by the accessor ID of its DNS token.
+// The hub takes the branch's word for these. Other aliases, such as the Token of a prepared query, must have a valid MAC.
+type serverAliases struct {
+	mu     sync.Mutex
+	latest map[string]string
+}
+
+func (s *serverAliases) add(alias string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.latest == nil {
+		s.latest = map[string]string{}
+	}
+	s.latest[acl.AliasAccessor(alias)] = alias
+}
+
+func (s *serverAliases) has(alias string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return alias != "" && s.latest[acl.AliasAccessor(alias)] == alias
 }
 
 type subscriber struct {
@@ -81,6 +106,8 @@ func (s *subscriber) Send(a view.Ask) error {
 		for _, m := range s.senders {
 			if _, own := trust.GenerationOf(m.Accessors.DNS, a.Secret); own {
 				secret = s.use(m.Accessors.DNS)
+			} else if acl.IsAlias(a.Secret) && acl.AliasAccessor(a.Secret) == m.Accessors.DNS {
+				s.gate.subscribed.add(a.Secret)
 			}
 		}
 	}
@@ -95,7 +122,7 @@ func (s *subscriber) Send(a view.Ask) error {
 func (s *subscriber) use(accessor string) string {
 	now := &standIn{accessor: accessor, secret: s.gate.DNSToken()}
 	if accessor != "" {
-		if now.secret = s.gate.Tokens.SecretOf(accessor); now.secret == "" {
+		if now.secret = s.gate.Tokens.StoredSecretOf(accessor); now.secret == "" {
 			return ""
 		}
 	}
@@ -111,17 +138,16 @@ var errRenewed = fault.Newf(fault.Unavailable, "the subscriber's DNS token has a
 // Next reports a refusal of this server's token as this server's failure, so that a branch keeps its names and tries another server. A
 // refusal of the sender's token may concern a secret that has just ended. It then ends the session, and the next one gets the verdict.
 func (s *subscriber) Next(beat bool) (view.Event, bool, time.Time, error) {
-	token := s.token.Load()
-	if token != nil && beat {
+	if token := s.token.Load(); token != nil && beat {
 		s.use(token.accessor)
 	}
 	e, ok, again, err := s.Subscriber.Next(beat)
-	switch {
+	switch token := s.token.Load(); {
 	case token == nil:
 	case token.accessor == "":
 		e = e.ForOtherToken()
 	case e.RefusesToken():
-		if s.use(token.accessor); s.renewed.Load() {
+		if s.use(token.accessor) == "" || s.renewed.Load() {
 			return view.Event{}, false, time.Time{}, errRenewed
 		}
 	}

@@ -14,7 +14,16 @@ import (
 )
 
 // linkedConn is a connection that has come over a link, or was forwarded by another server.
-type linkedConn struct{ net.Conn }
+type linkedConn struct {
+	net.Conn
+	forwarded bool
+}
+
+// IsForwarded reports whether an accepted connection came from ServeForwarded.
+func IsForwarded(c net.Conn) bool {
+	l, ok := c.(linkedConn)
+	return ok && l.forwarded
+}
 
 // Unwrap returns the stream.
 func (c linkedConn) Unwrap() net.Conn { return c.Conn }
@@ -53,7 +62,7 @@ func (m *Mux) serveRemote(c net.Conn, link bool) {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 	to, err := m.remoteListener(c, link)
-	if stop() && err == nil && to.deliver(ctx, linkedConn{c}) {
+	if stop() && err == nil && to.deliver(ctx, linkedConn{c, !link}) {
 		return
 	}
 	_ = c.Close() // the peer reports it

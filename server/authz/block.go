@@ -48,13 +48,18 @@ func (r *Authorizer) blockedIn(now state.ACLs, accessor string) error {
 
 // SecretOf returns the secret of a token that this server has stored or cached, or "".
 func (r *Authorizer) SecretOf(accessor string) string {
+	if secret := r.StoredSecretOf(accessor); secret != "" || r.primary == nil {
+		return secret
+	}
+	return r.primary.SecretOf(accessor)
+}
+
+// StoredSecretOf is like SecretOf without the cache, which may have a former secret.
+func (r *Authorizer) StoredSecretOf(accessor string) string {
 	if t := r.store.State().ACLs(nil).Token(accessor); t != nil {
 		return t.SecretID
 	}
-	if r.primary == nil {
-		return ""
-	}
-	return r.primary.SecretOf(accessor)
+	return ""
 }
 
 // IsSecret reports whether text is the secret of a token that this server has stored or cached.
