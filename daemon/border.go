@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"slices"
 	"time"
@@ -41,17 +42,19 @@ func (d *Daemon) newGate() *border.Gate {
 	return &border.Gate{
 		Site: d.keeper.State().Self.Site, Ledger: func() *trust.Ledger { return d.keeper.State().Ledger },
 		Tokens: d.srv, DNSToken: d.tokens.DNS, ReplicationToken: d.srv.Config.ACL.ReplicationToken,
-		Linked: linkedDatacenter, Dialer: d.dialer, Forwarded: wire.IsForwarded,
-		RequireServer: d.mux.RequireServer, WaitIndex: d.store.WaitIndex,
+		Linked: linkedDatacenter, Sender: d.sender, RequireServer: d.mux.RequireServer, WaitIndex: d.store.WaitIndex,
 	}
 }
 
-func (d *Daemon) dialer(c net.Conn) *trust.Machine {
-	t, ok := c.(*tls.Conn)
-	if !ok {
-		return nil
+// sender is a border.Gate.Sender.
+func (d *Daemon) sender(c net.Conn) *trust.Machine {
+	var chain []*x509.Certificate
+	if t, ok := c.(*tls.Conn); ok {
+		chain = t.ConnectionState().PeerCertificates
+	} else if l := link.Carrying(c); l != nil && !wire.IsForwarded(c) {
+		chain = l.Chain
 	}
-	if m, err := d.keeper.State().Ledger.Recognize(t.ConnectionState().PeerCertificates); err == nil {
+	if m, err := d.keeper.State().Ledger.Recognize(chain); err == nil {
 		return m
 	}
 	return nil

@@ -41,9 +41,8 @@ func hub() *Gate {
 	return &Gate{
 		Site: trust.Site{Datacenter: "fra"}, Ledger: func() *trust.Ledger { return ledger }, Tokens: globalTokens{},
 		ReplicationToken: func() string { return "replication" }, Linked: func(net.Conn) string { return "Shop" },
-		Dialer:    func(net.Conn) *trust.Machine { return nil },
-		Forwarded: func(net.Conn) bool { return false },
-		DNSToken:  func() string { return "dns" },
+		Sender:   func(net.Conn) *trust.Machine { return nil },
+		DNSToken: func() string { return "dns" },
 	}
 }
 

@@ -34,10 +34,8 @@ type Gate struct {
 	DNSToken, ReplicationToken func() string
 	// Linked returns the certificate-verified datacenter of a stream on a link, or "" for any other connection.
 	Linked func(net.Conn) string
-	// Dialer returns the recorded machine whose key has opened a TLS connection, or nil.
-	Dialer func(net.Conn) *trust.Machine
-	// Forwarded reports whether another server has passed a connection on. Linked then names that server's datacenter.
-	Forwarded func(net.Conn) bool
+	// Sender returns the machine whose key has opened a TLS connection or a link, or nil. A forwarded connection has none.
+	Sender func(net.Conn) *trust.Machine
 	// RequireServer returns an error unless a connection comes from a server of this datacenter.
 	RequireServer func(net.Conn) error
 	// WaitIndex waits until this server has applied a raft index.

@@ -24,6 +24,7 @@ type repeating struct {
 }
 
 func (repeating) Send(view.Ask) error { return nil }
+func (repeating) Close() error        { return nil }
 
 func (r repeating) Next(bool) (view.Event, bool, time.Time, error) {
 	return r.event, true, time.Time{}, nil
@@ -150,31 +151,22 @@ func TestServerNeedsNoPresentSecret(t *testing.T) {
 	machine := func(site trust.Site, server bool) *trust.Machine {
 		return &trust.Machine{Site: site, Server: server, Accessors: trust.Tokens{DNS: "own"}}
 	}
-	revoked := machine(ams, true)
-	revoked.Revoked = time.Unix(1, 0)
 	former, other, unrecorded := trust.NewTokenSecret("own", 1), trust.NewTokenSecret("other", 1), trust.NewTokenSecret("", 1)
 	for name, c := range map[string]struct {
 		sender     *trust.Machine
-		link       string // "" for a direct connection
 		sent, want string
 	}{
-		"a server":                       {machine(ams, true), "", former, "present"},
-		"a server on a link":             {machine(ams, true), "ams", former, "present"},
-		"a server with another token":    {machine(ams, true), "", other, other},
-		"a revoked server on a link":     {revoked, "ams", former, former},
-		"another datacenter on a link":   {machine(ams, true), "lon", former, former},
-		"a forwarded connection":         {machine(ams, true), "forwarded", former, former},
-		"a server without a record":      {&trust.Machine{Site: ams, Server: true}, "", unrecorded, unrecorded},
-		"a client agent":                 {machine(ams, false), "", former, former},
-		"a server of the own datacenter": {machine(fra, true), "", former, former},
+		"a server":                       {machine(ams, true), former, "present"},
+		"a server with another token":    {machine(ams, true), other, other},
+		"an unknown sender":              {nil, former, former},
+		"a server without a record":      {&trust.Machine{Site: ams, Server: true}, unrecorded, unrecorded},
+		"a client agent":                 {machine(ams, false), former, former},
+		"a server of the own datacenter": {machine(fra, true), former, former},
 	} {
 		r := &renewing{accessor: "own", secret: "present"}
 		g := hub()
-		g.Site, g.Tokens, g.Ledger = fra, r, func() *trust.Ledger { return trust.Of(c.sender) }
-		g.Linked, g.Dialer = func(net.Conn) string { return c.link }, func(net.Conn) *trust.Machine { return c.sender }
-		if c.link == "forwarded" {
-			g.Linked, g.Forwarded = func(net.Conn) string { return "ams" }, func(net.Conn) bool { return true }
-		}
+		g.Site, g.Tokens = fra, r
+		g.Linked, g.Sender = func(net.Conn) string { return "" }, func(net.Conn) *trust.Machine { return c.sender }
 		s := harness.Good(g.Subscribe(func(context.Context, push.Request, func()) (view.Subscriber, error) {
 			return r, nil
 		})(t.Context(), push.Request{}, nil))(t)
@@ -200,7 +192,9 @@ func TestServerNeedsNoPresentSecret(t *testing.T) {
 func TestAliasOfFormerSecret(t *testing.T) {
 	hubGate, branchGate := hub(), hub()
 	shop := &trust.Machine{Server: true, Site: trust.Site{ID: "1", Datacenter: "shop", Branch: true}}
-	ledger := trust.Of(shop, &trust.Machine{Server: true, Site: hubGate.Site, Accessors: trust.Tokens{DNS: "dns", Replication: "other"}})
+	server := &trust.Machine{Server: true, Site: hubGate.Site, Accessors: trust.Tokens{DNS: "dns", Replication: "other"}}
+	ledger := trust.Of(shop, server)
+	branchGate.Sender = func(net.Conn) *trust.Machine { return server }
 	hubGate.Ledger, branchGate.Ledger = func() *trust.Ledger { return ledger }, func() *trust.Ledger { return ledger }
 	branchGate.Site, branchGate.Linked = shop.Site, func(net.Conn) string { return "fra" }
 	session := harness.Good(branchGate.Subscribe(func(context.Context, push.Request, func()) (view.Subscriber, error) {
@@ -217,5 +211,8 @@ func TestAliasOfFormerSecret(t *testing.T) {
 			return nil
 		}))
 		harness.Good(rpc.Call(t.Context(), toHub, rpc.ACLResolve, &rpc.ACLResolveRequest{Token: alias, OfServer: true}))(t)
+	}
+	if harness.Must(t, session.Close()); branchGate.subscribed.has(dns) {
+		t.Error("the branch vouches for the alias after its session")
 	}
 }

@@ -34,53 +34,50 @@ func (g *Gate) Subscribe(next push.Subscribe) push.Subscribe {
 		if err != nil {
 			return nil, err
 		}
-		return &subscriber{Subscriber: s, gate: g, conn: c, senders: g.senders(c)}, nil
+		return &subscriber{Subscriber: s, gate: g, conn: c, accessor: g.sendersToken(c)}, nil
 	}
 }
 
-// senders returns the servers of other datacenters that c may come from, without those of branches. A link proves only the datacenter. A
-// forwarded connection proves nothing.
-func (g *Gate) senders(c net.Conn) []*trust.Machine {
-	if g.Forwarded(c) {
-		return nil
+// sendersToken returns the accessor ID of the DNS token of the server that has opened c. It is "" unless that is a recorded server of another
+// datacenter, which is no branch.
+func (g *Gate) sendersToken(c net.Conn) string {
+	if m := g.Sender(c); m != nil && m.HoldsRoot() && m.Site != g.Site {
+		return m.Accessors.DNS
 	}
-	l, datacenter := g.Ledger(), g.Linked(c)
-	servers := []*trust.Machine{g.Dialer(c)}
-	if datacenter != "" {
-		servers = slices.DeleteFunc(slices.Collect(maps.Values(l.Servers)), func(m *trust.Machine) bool { return m.Site.Datacenter != datacenter })
-	}
-	return slices.DeleteFunc(servers, func(m *trust.Machine) bool {
-		return m == nil || !m.HoldsRoot() || m.Site == g.Site || m.Accessors.DNS == "" || l.IsRevoked(m)
-	})
+	return ""
 }
 
-// serverAliases has the alias with which each server of the hub has last subscribed at this branch, by the accessor ID of its DNS token.
-// The hub takes the branch's word for these. Other aliases, such as the Token of a prepared query, must have a valid MAC.
+// serverAliases has the aliases with which the hub's servers subscribe at this branch, for their own DNS tokens. The hub takes the
+// branch's word for these. Other aliases, such as the Token of a prepared query, must have a valid MAC.
 type serverAliases struct {
-	mu     sync.Mutex
-	latest map[string]string
+	mu        sync.Mutex
+	bySession map[*subscriber]string
 }
 
-func (s *serverAliases) add(alias string) {
+// set records the alias of a session, or with "" that it has none.
+func (s *serverAliases) set(session *subscriber, alias string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.latest == nil {
-		s.latest = map[string]string{}
+	if delete(s.bySession, session); alias == "" {
+		return
 	}
-	s.latest[acl.AliasAccessor(alias)] = alias
+	if s.bySession == nil {
+		s.bySession = map[*subscriber]string{}
+	}
+	s.bySession[session] = alias
 }
 
 func (s *serverAliases) has(alias string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return alias != "" && s.latest[acl.AliasAccessor(alias)] == alias
+	return slices.Contains(slices.Collect(maps.Values(s.bySession)), alias)
 }
 
 type subscriber struct {
 	view.Subscriber
-	gate    *Gate
-	conn    net.Conn
-	senders []*trust.Machine
+	gate     *Gate
+	conn     net.Conn
+	accessor string // Gate.sendersToken
 
 	token   atomic.Pointer[standIn] // of the latest subscription, or nil if that has kept its secret; a mirror has one token for all
 	renewed atomic.Bool             // the token has got a new secret during this session
@@ -102,13 +99,12 @@ func (s *subscriber) Send(a view.Ask) error {
 		secret = s.use("")
 	case branch, s.gate.misusesAlias(s.conn, a.Secret):
 		a.Secret = acl.InvalidAlias
+	case s.accessor == "":
+	case acl.IsAlias(a.Secret) && acl.AliasAccessor(a.Secret) == s.accessor:
+		s.gate.subscribed.set(s, a.Secret)
 	default:
-		for _, m := range s.senders {
-			if _, own := trust.GenerationOf(m.Accessors.DNS, a.Secret); own {
-				secret = s.use(m.Accessors.DNS)
-			} else if acl.IsAlias(a.Secret) && acl.AliasAccessor(a.Secret) == m.Accessors.DNS {
-				s.gate.subscribed.add(a.Secret)
-			}
+		if _, own := trust.GenerationOf(s.accessor, a.Secret); own {
+			secret = s.use(s.accessor)
 		}
 	}
 	if secret == "" && a.Secret != "" {
@@ -131,6 +127,11 @@ func (s *subscriber) use(accessor string) string {
 		s.Renew(former.secret, now.secret)
 	}
 	return now.secret
+}
+
+func (s *subscriber) Close() error {
+	s.gate.subscribed.set(s, "")
+	return s.Subscriber.Close()
 }
 
 var errRenewed = fault.Newf(fault.Unavailable, "the subscriber's DNS token has a new secret; the subscriber connects again")

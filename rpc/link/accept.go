@@ -47,7 +47,8 @@ func (s *Links) Accept(c *tls.Conn, admit func(tlsx.Peer) error) bool {
 	limitUnsent(c)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.room(h) == nil && s.add(c, &Link{Peer: h.Peer, Incoming: true, Address: from, process: h.Process}) == nil
+	l := &Link{Peer: h.Peer, Chain: state.PeerCertificates, Incoming: true, Address: from, process: h.Process}
+	return s.room(h) == nil && s.add(c, l) == nil
 }
 
 // check returns the reason for refusing a link, or nil.

@@ -56,7 +56,7 @@ func (s *Links) connect(host, addr string, limit time.Duration) (Peer, error) {
 		err = errStalled
 	}
 	if err == nil {
-		err = s.adopt(c, &Link{Peer: peer, Address: addr})
+		err = s.adopt(c, &Link{Peer: peer, Chain: c.ConnectionState().PeerCertificates, Address: addr})
 	}
 	if err != nil {
 		_ = tracked.Close() // the first error is the one to report

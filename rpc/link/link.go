@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -41,8 +42,9 @@ var (
 // Link is an established connection to a server of another datacenter.
 type Link struct {
 	Peer     Peer
-	Incoming bool   // the other server has dialed
-	Address  string // the dialed address, or the source address of an incoming link
+	Chain    []*x509.Certificate // the peer's, with the leaf first
+	Incoming bool                // the other server has dialed
+	Address  string              // the dialed address, or the source address of an incoming link
 
 	process string // the peer's Links.process; set only for an incoming link
 	conn    *meter
