@@ -223,8 +223,10 @@ func (r *Resolver) extends(t *cachedToken, now time.Time) bool {
 func (r *Resolver) Expire(secret string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if t, limit := r.tokens.Peek(secret), time.Now().Add(-r.cfg.TTL); t != nil && t.at.After(limit) {
-		t.at, t.failed = limit, time.Time{}
+	if t, limit := r.tokens.Peek(secret), time.Now().Add(-r.cfg.TTL); t != nil {
+		if t.failed = (time.Time{}); t.at.After(limit) {
+			t.at = limit
+		}
 	}
 }
 

@@ -24,6 +24,9 @@ type queryFollower struct {
 
 	list  *entry    // holds one pin; nil before the first subscription
 	asked time.Time // when subscribe has last asked for the list
+
+	former *query.List          // of the former cluster, while the list is kept
+	merged *changefeed.Document // the last result of listNew
 }
 
 // subscribe starts a permanent subscription to the list, if there is none.
@@ -41,12 +44,16 @@ func (f *queryFollower) subscribe() {
 
 // listNew adds the queries of the present cluster to a kept list. It returns any entries that exceed the budget.
 func (f *queryFollower) listNew(e *entry) []*entry {
-	if e != f.list || e.actual.absent() {
+	old := e.value.Load()
+	if e != f.list || (e.actual.absent() && old.document != f.merged) {
 		return nil
 	}
-	old := e.value.Load()
+	if old.document != f.merged {
+		f.former = queriesOf(old.document)
+	}
 	both := *old
-	both.document = &changefeed.Document{Queries: queriesOf(e.actual.document).WithMissing(queriesOf(old.document))}
+	f.merged = &changefeed.Document{Queries: queriesOf(e.actual.document).WithMissing(f.former)}
+	both.document = f.merged
 	return f.entries.setValue(e, old, &both)
 }
 

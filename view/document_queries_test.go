@@ -111,7 +111,9 @@ func TestQueriesAwaitTheRestore(t *testing.T) {
 		want(t, "in the empty cluster", queryOf(t, m), "old")
 		rebuilt.apply(3, setQuery("new"))
 		want(t, "after a first query", queryOf(t, m), "new old")
+		rebuilt.apply(4, setQuery("renamed"))
+		want(t, "after its renaming", queryOf(t, m), "renamed old")
 		time.Sleep(2 * time.Hour)
-		want(t, "when no restore has come", queryOf(t, m), "new")
+		want(t, "when no restore has come", queryOf(t, m), "renamed")
 	})
 }

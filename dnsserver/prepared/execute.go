@@ -3,6 +3,7 @@ package prepared
 import (
 	"cmp"
 	"context"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -104,11 +105,14 @@ func (e *entry) result(stale bool) authdns.Result {
 	return res
 }
 
+// superseded is the generation of a run whose result must not be stored.
+const superseded = math.MaxUint64
+
 // run is one execution of a query at the servers. Cache.mu guards the fields below done.
 type run struct {
 	key
 	ask        authdns.PreparedQuery
-	generation uint64
+	generation uint64 // guarded by Cache.mu
 	version    uint64 // Source.Version before the run
 	session    uint64 // Source.Session before the run
 	unasked    bool   // no DNS query waits for the run

@@ -75,6 +75,8 @@ func (p *Pushed) Execute(ctx context.Context, ask authdns.PreparedQuery) (res au
 		p.remember(k, nil)
 	case !errors.Is(err, errAtServers):
 		return res, err
+	case served.Service != "": // a server has executed the present definition, which has an unknown target
+		p.remember(k, nil)
 	case last != nil:
 		cancel()
 		if res, err := p.execute(waiting, last, ask); err == nil {
@@ -172,11 +174,12 @@ func needsCoordinates(q *query.Service, remote bool) bool {
 	return q.Near != ""
 }
 
-// has reports whether the cache has instances for a query.
+// has reports whether the cache has a result of a query, which may be empty.
 func (c *Cache) has(k key) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.entry(k) != nil
+	_, emptied := c.emptied[k]
+	return c.entry(k) != nil || emptied || c.denials[k] != nil
 }
 
 // release forgets what the servers have said about a query, because a later answer has come from the views.
@@ -186,5 +189,14 @@ func (c *Cache) release(k key) {
 	if el, ok := c.entries[k]; ok {
 		c.drop(el)
 	}
+	if _, emptied := c.emptied[k]; emptied {
+		delete(c.emptied, k)
+		c.markDirty()
+	}
 	delete(c.denials, k)
+	for r := range c.running {
+		if r.key == k {
+			r.generation = superseded
+		}
+	}
 }

@@ -135,3 +135,21 @@ func TestNearestOutlastsRestartWithoutServers(t *testing.T) {
 		s.Expect("restarted", "1c1", "q.query", "NOERROR stale 10.9.0.3")
 	})
 }
+
+// TestReplacedQueryNeverAnswers passes a query to the servers, where its new service has no instance and its target does not answer.
+func TestReplacedQueryNeverAnswers(t *testing.T) {
+	t.Parallel()
+	lab.WithSites(t, "1s1 1c1 2s1", nil, func(s *lab.Sites) {
+		s.Place("1s1", "blue", "10.9.0.1")
+		id := s.Prepare("1s1", "q", query.Service{Service: "blue"})
+		time.Sleep(time.Second)
+		s.Expect("at first", "1c1", "q.query", "NOERROR 10.9.0.1")
+		s.Place("2s1", "other", "10.9.0.2")
+		s.Sever("1", "2")
+		time.Sleep(10 * time.Second)
+		green := query.Service{Service: "green", Near: query.NearAgent, Failover: query.Failover{Datacenters: []string{"dc2"}}}
+		lab.Insist(s, "1s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryUpdate, Query: &query.Query{ID: id, Name: "q", Service: green}})
+		time.Sleep(time.Second)
+		s.Expect("replaced", "1c1", "q.query", "SERVFAIL")
+	})
+}
