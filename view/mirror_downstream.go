@@ -71,7 +71,7 @@ func (d *downstream) indexChanged(reset bool, added, removed []uint64) {
 		}
 		if d.index.absent == nil {
 			s.drop(sub)
-			_ = s.end(d.indexEnd(sub)) // if the outbox is full, the missing heartbeats end the session
+			s.mustEnd(d.indexEnd(sub))
 			continue
 		}
 		sub.confirmed(d.upstream.current(d.index.absent))

@@ -109,6 +109,11 @@ func (t *entryTable) settle(e *entry) {
 	}
 }
 
+func (t *entryTable) unpin(e *entry) {
+	e.pins--
+	t.settle(e)
+}
+
 // add creates a pending entry for s.
 func (t *entryTable) add(s Subject) *entry {
 	e := &entry{owner: t, subject: s, since: time.Now()}

@@ -28,6 +28,7 @@ type entry struct {
 	queued   bool          // in the outbox
 	stop     bool          // the server still has a subscription that must be ended
 	seq      uint64        // sequence number of the entry's Ask in this session; 0 if none was sent
+	heard    uint64        // seq of the last Ask that the server has replied to
 	floor    Position      // minimum position for a new name's first answer; see receiver.firstFloor
 	waiters  int           // number of lookups waiting for an answer
 	pins     int           // number of holders keeping the subscription alive, even if the name does not exist

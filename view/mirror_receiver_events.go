@@ -64,7 +64,7 @@ func (r *receiver) handle(session *serverSession, e Event, arrived time.Time) ([
 		r.discard(en)
 		return nil, nil
 	}
-	en.noWait = false
+	en.noWait, en.heard = false, e.Seq
 	if e.Unknown {
 		r.handleUnknown(en)
 		return nil, nil
@@ -367,6 +367,7 @@ func (r *receiver) patch(en *entry, old *value, e *Event) (*Event, error) {
 		return nil, fault.Newf(fault.Invalid, "the server sent a change of %s that does not fit; this agent reconnects: %w", e.Subject, err)
 	}
 	if en.seq != e.Seq {
+		r.discard(en)
 		return nil, nil
 	}
 	out := *e

@@ -50,6 +50,7 @@ func (t *entryTable) suspendArriving() {
 func (r *receiver) discard(e *entry) {
 	switch x := r.index; {
 	case !e.subscribed.Load(), e.state == stateProvisional:
+	case e.seq != 0 && e.heard == e.seq: // earlier Asks end before that reply, so the event is from a full copy that was stopped
 	case e != x.entry:
 		r.entries.suspend(e)
 	case x.absent != nil:

@@ -122,7 +122,7 @@ func (e *entry) endRelayed(why Event) {
 func (sub *relaySubscription) end(why Event) {
 	s := sub.session
 	s.drop(sub)
-	_ = s.end(sub.endEvent(why)) // if the outbox is full, the missing heartbeats end the session
+	s.mustEnd(sub.endEvent(why))
 }
 
 // add merges in newer changes. The latest change to each name wins.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"consul.internal/internal/roundtrip"
+	"consul.internal/model/changefeed"
 	"consul.internal/view"
 )
 
@@ -56,4 +57,28 @@ func TestDenialWaitsOnlyForNearDatacenter(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestRelayEndsManySubscriptions removes more names at once than the outbox has room to report. None may stay frozen at the subscriber.
+func TestRelayEndsManySubscriptions(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const names = 1100
+		origin := newServer()
+		origin.apply(5, services(names)...)
+		server := newMirror(t, newNetwork(origin), remote)
+		client := behind(t, server)
+		var removed []changefeed.Change
+		for i := range names {
+			ask(t, client, fmt.Sprint("s", i))
+			removed = append(removed, gone("a", fmt.Sprint("s", i)))
+		}
+		server.SetSecret("another token")
+		origin.apply(6, removed...)
+		time.Sleep(5 * time.Second)
+		for i := range names {
+			if got := ask(t, client, fmt.Sprint("s", i)); got != "absent" {
+				t.Fatalf("the deleted service s%d is %q", i, got)
+			}
+		}
+	})
 }

@@ -76,7 +76,7 @@ func (f *fullCopy) relayState() {
 			s.drop(sub)
 			again := askAgain()
 			again.Seq = sub.seq
-			_ = s.end(again) // if the outbox is full, the missing heartbeats end the session
+			s.mustEnd(again)
 		}
 	}
 }

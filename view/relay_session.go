@@ -53,6 +53,10 @@ func (s *relaySession) Send(a Ask) error {
 	old := s.subscriptions[a.Subject]
 	doubted := old != nil && old.unconfirmed
 	if old != nil {
+		if e := old.entry; e != nil { // keep the entry for the new subscription, also if its name has just been deleted
+			e.pins++
+			defer m.entries.unpin(e)
+		}
 		s.drop(old)
 	}
 	if a.Stop {
@@ -106,6 +110,15 @@ func (s *relaySession) Send(a Ask) error {
 	return nil
 }
 
+// mustEnd queues the end of a subscription that was dropped. If the outbox is full, it ends the session instead, because heartbeats
+// would go on confirming the subscriber's value.
+func (s *relaySession) mustEnd(e Event) {
+	if err := s.end(e); err != nil {
+		s.failed = err
+		s.wake()
+	}
+}
+
 func (s *relaySession) drop(sub *relaySubscription) {
 	delete(s.subscriptions, sub.subject)
 	delete(s.m.full.relayed, sub)
@@ -116,8 +129,7 @@ func (s *relaySession) drop(sub *relaySubscription) {
 	s.unmark(sub)
 	if e := sub.entry; e != nil {
 		delete(e.relayed, sub)
-		e.pins--
-		s.m.entries.settle(e)
+		s.m.entries.unpin(e)
 	}
 }
 
@@ -190,8 +202,7 @@ func (s *relaySession) current(sub *relaySubscription, now time.Time) *value {
 	}
 	if now.After(sub.deadline) {
 		s.drop(sub)
-		// if the outbox is full, the missing heartbeats end the session
-		_ = s.end(Event{Subject: sub.subject, Seq: sub.seq, End: EndUnavailable})
+		s.mustEnd(Event{Subject: sub.subject, Seq: sub.seq, End: EndUnavailable})
 		return nil
 	}
 	return nil

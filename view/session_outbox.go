@@ -106,6 +106,9 @@ func (o *outbox[T]) unmark(t T) {
 	}
 	if p := o.parts.events; len(p) > 0 && p[0].Seq == b.seq && p[0].Subject == b.subject {
 		o.parts = backlog{}
+		if o.beat != nil {
+			o.beat.after = afterAll
+		}
 	}
 	o.stopTransfer(t)
 }

@@ -3,6 +3,7 @@ package view_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -232,5 +233,25 @@ func TestEndedTransferLeavesNoParts(t *testing.T) {
 		origin.apply(7, removed...)
 		time.Sleep(time.Second)
 		want(t, "after the next subscription", say(m, t, "web"), "web: a/w")
+	})
+}
+
+// TestStoppedCopySuspendsNoName delivers an event of a full copy that was stopped, as when it outgrows its memory in the middle of a
+// change. The event has the subject of a name whose own subscription is up to date.
+func TestStoppedCopySuspendsNoName(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		origin := newServer()
+		origin.apply(5, set("a", "w", "web", ""))
+		far := newNetwork(origin)
+		m := newMirror(t, far, remote)
+		want(t, "at first", say(m, t, "web"), "web: a/w")
+		var once sync.Once
+		far.count(func() {
+			far.edit = func(e *view.Event) bool {
+				once.Do(func() { *e = view.Event{Subject: svc("web"), Seq: 999, Position: e.Position} })
+				return true
+			}
+		})
+		staysCurrent(t, 5*time.Second, "web: a/w", m)
 	})
 }
