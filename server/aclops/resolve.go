@@ -1,6 +1,7 @@
 package aclops
 
 import (
+	"errors"
 	"cmp"
 	"context"
 	"slices"
@@ -35,12 +36,15 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	switch {
 	case token == nil && s.deps.Primary != nil && !s.IsPrimary() && !in.FromRemote:
 		said, err := s.deps.Primary.Resolved(ctx, secret)
+		if errors.Is(err, fault.UnknownToken) && s.CannotRefuse(secret) {
+			return nil, fault.Newf(fault.NoLeader, "No cluster leader")
+		}
 		if err := cmp.Or(s.Blocked(secret), s.PrimaryVerdict(err)); err != nil {
 			// Blocked is checked again, because the primary's reply may have linked the secret to a blocked accessor ID.
 			return nil, err
 		}
 		return &rpc.ACLResolveReply{Resolution: *said}, nil
-	case token == nil && s.Store.AwaitsData():
+	case token == nil && (s.Store.AwaitsData() || (secret != acl.AnonymousSecret && s.CannotRefuse(secret))):
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	case token == nil && secret == acl.AnonymousSecret:
 		token = acl.Anonymous()

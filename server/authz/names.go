@@ -66,6 +66,12 @@ func (r *Authorizer) MayHaveMissed(secret string) bool {
 	return secret != "" && storedHere && (r.Lags() || r.awaitsSecrets()) && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
 }
 
+// CannotRefuse is MayHaveMissed for an agent's question about a token, whose refusal deletes the token from the agent's cache. It leaves
+// out a server that has merely lost its leader, because a token that was deleted before must stay refused during an outage.
+func (r *Authorizer) CannotRefuse(secret string) bool {
+	return (!r.store.CaughtUp() || r.awaitsSecrets()) && r.MayHaveMissed(secret)
+}
+
 // awaitsSecrets reports whether the leader is replacing the secrets of machines just now. An agent uses its new secret at once,
 // which can be before a server that was cut off notices that it lags.
 func (r *Authorizer) awaitsSecrets() bool {
