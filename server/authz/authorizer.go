@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"sync"
 	"cmp"
 	"context"
 	"errors"
@@ -166,12 +167,41 @@ func (r *Authorizer) awaitBootstrap(ctx context.Context) {
 	}
 }
 
+// askPrimary resolves a secret at the primary datacenter, unless this server's state gets the token first. A new token can reach a
+// follower just after its first use, and the primary may take seconds to say that it does not know a local one.
+func (r *Authorizer) askPrimary(ctx context.Context, secret string) (b *acl.Principal, stored bool, err error) {
+	if r.primary.Cached(secret) != nil {
+		b, err = r.primary.Principal(ctx, secret)
+		return b, false, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		defer cancel()
+		for {
+			ws := memdb.NewWatchSet()
+			now := r.store.State().ACLs(ws)
+			_ = now.TokenIndex() // called only to add the tokens to ws
+			if stored = now.TokenBySecret(secret) != nil; stored || ws.WatchCtx(ctx) != nil {
+				return
+			}
+		}
+	})
+	b, err = r.primary.Principal(ctx, secret)
+	cancel()
+	watcher.Wait()
+	return b, stored, err
+}
+
 // authenticateAtPrimary asks the primary datacenter to resolve a secret that is not stored locally.
 func (r *Authorizer) authenticateAtPrimary(ctx context.Context, secret string) (*Identity, error) {
 	if err := r.Blocked(secret); err != nil {
 		return nil, err
 	}
-	b, err := r.primary.Principal(deadline.Detach(ctx), secret) // Principal has its own timeout
+	b, stored, err := r.askPrimary(deadline.Detach(ctx), secret) // Principal has its own timeout
+	if stored {
+		return r.Authenticate(ctx, secret)
+	}
 	// The reply may have revealed a blocked accessor ID.
 	if err := cmp.Or(r.Blocked(secret), r.PrimaryVerdict(err)); err != nil {
 		return nil, err
