@@ -1,9 +1,9 @@
 package aclops
 
 import (
-	"errors"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 

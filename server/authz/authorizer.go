@@ -1,10 +1,10 @@
 package authz
 
 import (
-	"sync"
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
