@@ -106,6 +106,8 @@ func TestPrimaryDiesAmidNewSecrets(t *testing.T) {
 			f.Eventually(20*time.Second, "the status gives the cause", blames(at, true))
 		}
 		f.Consistently(time.Minute, "the status keeps the cause", blames("ams1", true))
+		f.Now("the names still arrive", lab.All(
+			resolves(f, "ams1", "web.service.ber.consul.", "ber1"), resolves(f, "ber1", "web.service.ams.consul.", "ams1")))
 		for _, at := range []string{"ams1", "ber1"} {
 			var report situation.Report
 			harness.Must(f.T, json.Unmarshal([]byte(f.Insist(at, "GET "+situation.Path, "")), &report))
@@ -117,8 +119,7 @@ func TestPrimaryDiesAmidNewSecrets(t *testing.T) {
 		}
 
 		f.Up("fra1")
-		f.Eventually(30*time.Second, "ams has the names of ber", resolves(f, "ams1", "web.service.ber.consul.", "ber1"))
-		f.Eventually(30*time.Second, "ber has the names of ams", resolves(f, "ber1", "web.service.ams.consul.", "ams1"))
+		f.Eventually(30*time.Second, "the secrets replicate", blames("ams1", false))
 		f.Consistently(5*time.Second, "the finding has gone", blames("ams1", false))
 	})
 }
