@@ -92,7 +92,11 @@ func (r *Reconciler) awaitAnswer(ctx context.Context, m Member) bool {
 		if w.answers() {
 			return true
 		}
-		if (time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers(), r.Silent(moveWait))) || !sleep.For(ctx, pingTick/4) {
+		// An agent leaves a server that has lost its leader only after moveWait, and must then be pinged at the next one.
+		if time.Since(w.since) >= pingWait+pingTick && !r.pings.mayMove(w, r.Servers(), r.Silent(moveWait+pingWait)) {
+			return false
+		}
+		if !sleep.For(ctx, pingTick/4) {
 			return false
 		}
 	}

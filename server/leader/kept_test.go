@@ -211,7 +211,8 @@ func TestServerFreezesAsGossipIsBlocked(t *testing.T) {
 	}
 }
 
-// TestOnlySuspectOfAFrozenServer checks that an agent has two seconds from its server's last sign of life to move to another.
+// TestOnlySuspectOfAFrozenServer checks that an agent can move to another server, which it does two seconds after its server's last
+// sign of life.
 func TestOnlySuspectOfAFrozenServer(t *testing.T) {
 	for moves, want := range map[bool]string{true: "", false: "c0 critical"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -219,9 +220,9 @@ func TestOnlySuspectOfAFrozenServer(t *testing.T) {
 			p.set(func() { p.frozen, p.frozenAt, p.missed, p.gossip, p.silent["c0"] = true, time.Now(), true, false, true })
 			p.after(250*time.Millisecond, "")
 			p.suspects <- "c0"
-			p.after(1500*time.Millisecond, "")
+			p.after(1950*time.Millisecond, "")
 			p.set(func() { p.silent["c0"] = !moves })
-			p.after(300*time.Millisecond, want)
+			p.after(400*time.Millisecond, want)
 		})
 	}
 }

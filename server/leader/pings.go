@@ -127,8 +127,8 @@ func (p *pings) withinMove(lost time.Time) bool {
 }
 
 // mayMove reports whether a node's agent may be switching from an unresponsive server to another server. For the servers in
-// longGone, which have been silent for moveWait, it also requires evidence that gossip misses live members: some other watched node
-// must answer pings. A machine that dies together with a server therefore stays in DNS for no more than moveWait on this account.
+// longGone, whose agents have had their time, it also requires evidence that gossip misses live members: some other watched node
+// must answer pings. A machine that dies together with a server therefore stays in DNS for no more than that time on this account.
 func (p *pings) mayMove(w watchedNode, servers map[string]rpc.Caller, longGone []string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
