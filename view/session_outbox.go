@@ -56,7 +56,7 @@ type pendingBeat struct {
 	after    int // number of queued subjects to send first, or afterAll
 }
 
-// afterAll stands for the subjects that are queued when the transport next asks for an event.
+// afterAll makes a heartbeat wait for all subjects that are queued when the transport next asks for an event.
 const afterAll = -1
 
 // maxEnds is the maximum number of refusals in an outbox. Only a broken subscriber that stops
