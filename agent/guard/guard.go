@@ -70,7 +70,7 @@ func New(cfg Config, deps Deps) (*Guard, error) {
 		return g, nil
 	}
 	g.cache, err = acl.NewResolver(cfg.Resolver, func(ctx context.Context, secret string) (*acl.Resolution, error) {
-		return tokens.Resolve(ctx, deps.Caller, secret)
+		return tokens.Resolve(ctx, deps.Caller, secret, g.cache.Cached(secret))
 	})
 	if err != nil {
 		return nil, err

@@ -8,9 +8,13 @@ import (
 	"consul.internal/rpc"
 )
 
-// Resolve asks the servers for the rights of a token.
-func Resolve(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolution, error) {
-	out, err := rpc.Call(ctx, c, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}})
+// Resolve asks the servers for the rights of a token. cached is their former reply, or nil.
+func Resolve(ctx context.Context, c rpc.Caller, secret string, cached *acl.Resolution) (*acl.Resolution, error) {
+	in := &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}}
+	if cached != nil {
+		in.WasGlobal = new(cached.Global)
+	}
+	out, err := rpc.Call(ctx, c, rpc.ACLResolve, in)
 	if err != nil {
 		return nil, err
 	}
@@ -21,5 +25,5 @@ func Resolve(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolution,
 func Check(ctx context.Context, c rpc.Caller, secret string) (*acl.Resolution, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // longer than an election
 	defer cancel()
-	return Resolve(ctx, c, secret)
+	return Resolve(ctx, c, secret, nil)
 }

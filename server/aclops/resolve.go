@@ -31,20 +31,13 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	if err := s.Blocked(secret); err != nil && !in.FromRemote { // a token block applies only in the local datacenter
 		return nil, err
 	}
+	unsure := s.CannotRefuse(secret, in.WasGlobal) // asked first, because this server may catch up in between
 	now := s.Store.State().ACLs(nil)
 	token := now.TokenBySecret(secret)
 	switch {
 	case token == nil && s.deps.Primary != nil && !s.IsPrimary() && !in.FromRemote:
-		said, err := s.deps.Primary.Resolved(ctx, secret)
-		if errors.Is(err, fault.UnknownToken) && s.CannotRefuse(secret) {
-			return nil, fault.Newf(fault.NoLeader, "No cluster leader")
-		}
-		if err := cmp.Or(s.Blocked(secret), s.PrimaryVerdict(err)); err != nil {
-			// Blocked is checked again, because the primary's reply may have linked the secret to a blocked accessor ID.
-			return nil, err
-		}
-		return &rpc.ACLResolveReply{Resolution: *said}, nil
-	case token == nil && (s.Store.AwaitsData() || (secret != acl.AnonymousSecret && s.CannotRefuse(secret))):
+		return s.resolveAtPrimary(ctx, secret, in)
+	case token == nil && (s.Store.AwaitsData() || (secret != acl.AnonymousSecret && unsure)):
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	case token == nil && secret == acl.AnonymousSecret:
 		token = acl.Anonymous()
@@ -54,6 +47,24 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	policies := token.Grants(now).Policies
 	said := acl.Resolution{Accessor: token.AccessorID, Name: token.Name, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
 	return &rpc.ACLResolveReply{Resolution: said}, nil
+}
+
+// resolveAtPrimary is resolve for a secret that this server of a secondary datacenter does not store.
+func (s *Ops) resolveAtPrimary(ctx context.Context, secret string, in *rpc.ACLResolveRequest) (*rpc.ACLResolveReply, error) {
+	asking, stop := s.UntilStored(ctx, secret)
+	said, err := s.deps.Primary.Resolved(asking, secret)
+	stop()
+	switch {
+	case errors.Is(err, fault.UnknownToken) && s.CannotRefuse(secret, in.WasGlobal):
+		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
+	case s.Stores(secret):
+		return s.resolve(ctx, in)
+	}
+	// Blocked is checked again, because the primary's reply may have linked the secret to a blocked accessor ID.
+	if err := cmp.Or(s.Blocked(secret), s.PrimaryVerdict(err)); err != nil {
+		return nil, err
+	}
+	return &rpc.ACLResolveReply{Resolution: *said}, nil
 }
 
 // lacks returns the subset of the listed permissions that the request's token does not have. It is routed like any read, so that

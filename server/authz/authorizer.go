@@ -167,12 +167,11 @@ func (r *Authorizer) awaitBootstrap(ctx context.Context) {
 	}
 }
 
-// askPrimary resolves a secret at the primary datacenter, unless this server's state gets the token first. A new token can reach a
-// follower just after its first use, and the primary may take seconds to say that it does not know a local one.
-func (r *Authorizer) askPrimary(ctx context.Context, secret string) (b *acl.Principal, stored bool, err error) {
+// UntilStored returns the context for a lookup at the primary datacenter. It ends when this server's state gets the token: a new one can
+// reach a follower just after its first use, and the primary may take seconds to say that it does not know a local one.
+func (r *Authorizer) UntilStored(ctx context.Context, secret string) (_ context.Context, stop func()) {
 	if r.primary.Cached(secret) != nil {
-		b, err = r.primary.Principal(ctx, secret)
-		return b, false, err
+		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
@@ -182,15 +181,15 @@ func (r *Authorizer) askPrimary(ctx context.Context, secret string) (b *acl.Prin
 			ws := memdb.NewWatchSet()
 			now := r.store.State().ACLs(ws)
 			_ = now.TokenIndex() // called only to add the tokens to ws
-			if stored = now.TokenBySecret(secret) != nil; stored || ws.WatchCtx(ctx) != nil {
+			if now.TokenBySecret(secret) != nil || ws.WatchCtx(ctx) != nil {
 				return
 			}
 		}
 	})
-	b, err = r.primary.Principal(ctx, secret)
-	cancel()
-	watcher.Wait()
-	return b, stored, err
+	return ctx, func() {
+		cancel()
+		watcher.Wait()
+	}
 }
 
 // authenticateAtPrimary asks the primary datacenter to resolve a secret that is not stored locally.
@@ -198,8 +197,9 @@ func (r *Authorizer) authenticateAtPrimary(ctx context.Context, secret string) (
 	if err := r.Blocked(secret); err != nil {
 		return nil, err
 	}
-	b, stored, err := r.askPrimary(deadline.Detach(ctx), secret) // Principal has its own timeout
-	if stored {
+	asking, stop := r.UntilStored(deadline.Detach(ctx), secret) // Principal has its own timeout
+	b, err := r.primary.Principal(asking, secret)
+	if stop(); r.Stores(secret) {
 		return r.Authenticate(ctx, secret)
 	}
 	// The reply may have revealed a blocked accessor ID.

@@ -62,14 +62,28 @@ func (r *Authorizer) Lags() bool { return !r.store.CaughtUp() || r.store.Age() >
 // MayHaveMissed reports whether secret may be unknown only because this server lags behind the raft log. The caller must then send
 // the agent to another server, because an agent drops its cached names when its token is refused (rule G2 in test/judge).
 func (r *Authorizer) MayHaveMissed(secret string) bool {
-	storedHere := !r.asksPrimary() || r.cfg.Enrolled // the primary does not know the local tokens of machines
-	return secret != "" && storedHere && (r.Lags() || r.awaitsSecrets()) && r.store.State().ACLs(nil).TokenBySecret(secret) == nil
+	return secret != "" && r.storesAgentTokens() && (r.Lags() || r.awaitsSecrets()) && !r.Stores(secret)
 }
 
 // CannotRefuse is MayHaveMissed for an agent's question about a token, whose refusal deletes the token from the agent's cache. It leaves
 // out a server that has merely lost its leader, because a token that was deleted before must stay refused during an outage.
-func (r *Authorizer) CannotRefuse(secret string) bool {
-	return (!r.store.CaughtUp() || r.awaitsSecrets()) && r.MayHaveMissed(secret)
+//
+// wasGlobal is nil unless the agent has the token. In a secondary datacenter, the primary's refusal is final for a global token, and
+// proves nothing for a local one.
+func (r *Authorizer) CannotRefuse(secret string, wasGlobal *bool) bool {
+	storedHere := r.storesAgentTokens()
+	if wasGlobal != nil && r.asksPrimary() {
+		storedHere = !*wasGlobal
+	}
+	return storedHere && (!r.store.CaughtUp() || r.awaitsSecrets()) && !r.Stores(secret)
+}
+
+// storesAgentTokens reports whether only this datacenter can know the agents' tokens. Those of enrolled machines are local.
+func (r *Authorizer) storesAgentTokens() bool { return !r.asksPrimary() || r.cfg.Enrolled }
+
+// Stores reports whether this server's state has the token.
+func (r *Authorizer) Stores(secret string) bool {
+	return r.store.State().ACLs(nil).TokenBySecret(secret) != nil
 }
 
 // awaitsSecrets reports whether the leader is replacing the secrets of machines just now. An agent uses its new secret at once,
