@@ -45,16 +45,17 @@ func (p *Pushed) Execute(ctx context.Context, ask authdns.PreparedQuery) (res au
 	began, k := time.Now(), key{ask.Datacenter, ask.Name}
 	list, listed := p.Views.Queries(ctx, ask.Datacenter)
 	q, err := p.find(list, ask)
+	var age time.Duration
 	switch {
 	case err == nil:
-		res, err = p.execute(ctx, q, ask)
+		res, age, err = p.execute(ctx, q, ask)
 	case errors.Is(err, errUnlisted) && list != nil && !listed.Stale && p.isRemote(ask): // a local one may just have been created
 		res.Datacenter, err = ask.Datacenter, nil
 		if !list.HasBelow(ask.Name) {
 			err = fault.Because(fault.UnknownQuery, fault.Newf(fault.NotFound, "Query not found"))
 		}
 	}
-	if err == nil && (res.Stale || listed.Stale) && p.AtServers.has(k) { // the last answer came from a server, and may be newer
+	if err == nil && (res.Stale || listed.Stale) && p.AtServers.mayBeNewer(k, max(age, listed.Age)) {
 		err = errAtServers
 	}
 	if err == nil || errors.Is(err, fault.NotFound) {
@@ -79,7 +80,7 @@ func (p *Pushed) Execute(ctx context.Context, ask authdns.PreparedQuery) (res au
 		p.remember(k, nil)
 	case last != nil:
 		cancel()
-		if res, err := p.execute(waiting, last, ask); err == nil {
+		if res, _, err := p.execute(waiting, last, ask); err == nil {
 			res.Stale = true
 			return res, nil
 		}
@@ -137,7 +138,8 @@ func (p *Pushed) find(list *query.List, ask authdns.PreparedQuery) (q *query.Que
 	return q, err
 }
 
-func (p *Pushed) execute(ctx context.Context, q *query.Query, ask authdns.PreparedQuery) (res authdns.Result, _ error) {
+// execute also returns the age of the oldest service that it has read.
+func (p *Pushed) execute(ctx context.Context, q *query.Query, ask authdns.PreparedQuery) (res authdns.Result, age time.Duration, _ error) {
 	execution := p.Views.Query(ctx, &q.Service, ask.Datacenter, p.Datacenters)
 	source := execution.Source
 	execution.Source = func(ctx context.Context, dc, service string) (*view.Service, view.State, error) {
@@ -148,7 +150,10 @@ func (p *Pushed) execute(ctx context.Context, q *query.Query, ask authdns.Prepar
 	}
 	e := execution.Execute(ctx)
 	if slices.ContainsFunc(e.Targets, func(t steer.Target) bool { return view.Refused(t.Err) }) {
-		return res, errAtServers // a server calls that datacenter with this agent's token
+		return res, 0, errAtServers // a server calls that datacenter with this agent's token
+	}
+	for _, t := range e.Targets {
+		age = max(age, t.Age)
 	}
 	res = authdns.Result{Service: q.Service.Service, Datacenter: execution.Datacenter, Stale: e.Stale}
 	res.TTL, res.HasTTL = q.DNS.Duration()
@@ -162,7 +167,7 @@ func (p *Pushed) execute(ctx context.Context, q *query.Query, ask authdns.Prepar
 	if e.Candidates.Steered() {
 		res.Candidates = &e.Candidates
 	}
-	return res, e.Err
+	return res, age, e.Err
 }
 
 // needsCoordinates reports whether only the servers of a query's datacenter know the distances that decide its result. They have none
@@ -174,12 +179,18 @@ func needsCoordinates(q *query.Service, remote bool) bool {
 	return q.Near != ""
 }
 
-// has reports whether the cache has a result of a query, which may be empty.
-func (c *Cache) has(k key) bool {
+// mayBeNewer reports whether the cache has a result of a query, which may be empty, and which may be newer than data of the given age.
+func (c *Cache) mayBeNewer(k key, age time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, emptied := c.emptied[k]
-	return c.entry(k) != nil || emptied || c.denials[k] != nil
+	newer := func(confirmed time.Time) bool { // both times are lower bounds, hence the margin
+		return confirmed.IsZero() || c.cfg.Clock.Since(confirmed)-steer.StaleAfter <= age
+	}
+	if e := c.entry(k); e != nil {
+		return newer(e.answer.Confirmed) || (!e.viewed.IsZero() && newer(e.viewed))
+	}
+	tombstone, emptied := c.emptied[k]
+	return (emptied && newer(tombstone.Confirmed)) || (c.denials[k] != nil && newer(c.denials[k].asOf))
 }
 
 // release forgets what the servers have said about a query, because a later answer has come from the views.

@@ -153,3 +153,24 @@ func TestReplacedQueryNeverAnswers(t *testing.T) {
 		s.Expect("replaced", "1c1", "q.query", "SERVFAIL")
 	})
 }
+
+// TestOldResultYieldsToNewerViews lets the servers execute a query until its result is empty. It then passes to the agents, but nobody
+// asks for it before the outage.
+func TestOldResultYieldsToNewerViews(t *testing.T) {
+	t.Parallel()
+	lab.WithSites(t, "1s1 1c1", nil, func(s *lab.Sites) {
+		s.Place("1s1", "web", "10.9.0.1")
+		id := s.Prepare("1s1", "q", query.Service{Service: "web", Near: query.NearAgent})
+		update := func(to query.Service) {
+			lab.Insist(s, "1s1", rpc.QueryApply, &rpc.QueryApplyRequest{Op: rpc.QueryUpdate, Query: &query.Query{ID: id, Name: "q", Service: to}})
+		}
+		s.Eventually(time.Second, "at first", s.Answers("1c1", "q.query", "NOERROR 10.9.0.1"))
+		update(query.Service{Service: "web", Near: query.NearAgent, Tags: []string{"none"}})
+		s.Eventually(time.Second, "emptied", s.Answers("1c1", "q.query", "NXDOMAIN"))
+		update(query.Service{Service: "web"})
+		time.Sleep(time.Minute)
+		s.Down("1s1")
+		time.Sleep(5 * time.Second)
+		s.Expect("without servers", "1c1", "q.query", "NOERROR stale 10.9.0.1")
+	})
+}
