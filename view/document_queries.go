@@ -25,8 +25,9 @@ type queryFollower struct {
 	list  *entry    // holds one pin; nil before the first subscription
 	asked time.Time // when subscribe has last asked for the list
 
-	former *query.List          // of the former cluster, while the list is kept
+	former *query.List          // of the former clusters, while the list is kept
 	merged *changefeed.Document // the last result of listNew
+	latest string               // the cluster whose queries listNew has added to merged
 }
 
 // subscribe starts a permanent subscription to the list, if there is none.
@@ -44,12 +45,15 @@ func (f *queryFollower) subscribe() {
 
 // listNew adds the queries of the present cluster to a kept list. It returns any entries that exceed the budget.
 func (f *queryFollower) listNew(e *entry) []*entry {
-	old := e.value.Load()
-	if e != f.list || (e.actual.absent() && old.document != f.merged) {
+	if e != f.list {
 		return nil
 	}
-	if old.document != f.merged {
-		f.former = queriesOf(old.document)
+	old := e.value.Load()
+	if cluster := e.actual.position.Cluster; old.document != f.merged || cluster != f.latest {
+		if e.actual.absent() {
+			return nil
+		}
+		f.former, f.latest = queriesOf(old.document), cluster
 	}
 	both := *old
 	f.merged = &changefeed.Document{Queries: queriesOf(e.actual.document).WithMissing(f.former)}

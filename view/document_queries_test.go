@@ -113,7 +113,16 @@ func TestQueriesAwaitTheRestore(t *testing.T) {
 		want(t, "after a first query", queryOf(t, m), "new old")
 		rebuilt.apply(4, setQuery("renamed"))
 		want(t, "after its renaming", queryOf(t, m), "renamed old")
+		third := newServer()
+		third.cluster, third.epoch = "c3", 0
+		third.apply(2, set("a", "w", "web", ""))
+		path.count(func() { path.servers = []*server{third} })
+		path.drop()
+		time.Sleep(time.Minute)
+		want(t, "after a second rebuild", queryOf(t, m), "renamed old")
+		third.apply(3, setQuery("last"))
+		want(t, "after its first query", queryOf(t, m), "last renamed old")
 		time.Sleep(2 * time.Hour)
-		want(t, "when no restore has come", queryOf(t, m), "renamed")
+		want(t, "when no restore has come", queryOf(t, m), "last")
 	})
 }
