@@ -212,7 +212,7 @@ func TestAliasOfFormerSecret(t *testing.T) {
 		}))
 		harness.Good(rpc.Call(t.Context(), toHub, rpc.ACLResolve, &rpc.ACLResolveRequest{Token: alias, OfServer: true}))(t)
 	}
-	if harness.Must(t, session.Close()); branchGate.subscribed.has(dns) {
+	if harness.Must(t, session.Close(), session.Send(view.Ask{Secret: dns})); branchGate.subscribed.has(dns) {
 		t.Error("the branch vouches for the alias after its session")
 	}
 }

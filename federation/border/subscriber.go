@@ -54,11 +54,12 @@ type serverAliases struct {
 	bySession map[*subscriber]string
 }
 
-// set records the alias of a session, or with "" that it has none.
+// set records the alias of a session, or with "" that the session has ended. Send may still run after Close.
 func (s *serverAliases) set(session *subscriber, alias string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delete(s.bySession, session); alias == "" {
+	if session.ended = session.ended || alias == ""; session.ended {
+		delete(s.bySession, session)
 		return
 	}
 	if s.bySession == nil {
@@ -78,6 +79,7 @@ type subscriber struct {
 	gate     *Gate
 	conn     net.Conn
 	accessor string // Gate.sendersToken
+	ended    bool   // guarded by serverAliases.mu
 
 	token   atomic.Pointer[standIn] // of the latest subscription, or nil if that has kept its secret; a mirror has one token for all
 	renewed atomic.Bool             // the token has got a new secret during this session
