@@ -72,14 +72,19 @@ func TestServerWithoutLeaderRefusesDeletedToken(t *testing.T) {
 // TestNewLocalTokenWaitsForNoPrimary uses each token at a follower before that has applied it. The primary does not answer.
 func TestNewLocalTokenWaitsForNoPrimary(t *testing.T) {
 	t.Parallel()
-	withBlockLab(t, "1s1 2s1 2s2 2s3 2c1", "", "enable_token_replication = true", func(b blockLab) {
+	withBlockLab(t, "1s1 2s1 2s2 2s3", "", "enable_token_replication = true", func(b blockLab) {
 		for _, pair := range [][2]string{{"2s1", "2s2"}, {"2s1", "2s3"}, {"2s2", "2s3"}} {
 			b.Distance(pair[0], pair[1], 40*time.Millisecond)
 		}
 		b.cutOff()
-		for _, users := range []string{"2s1 2s2 2s3", "2c1"} {
-			for _, at := range []string{"2s1", "2s2", "2s3"} {
-				b.wants(users, b.create(at, true).SecretID, "GET /v1/agent/self", http.StatusOK, "")
+		for _, at := range []string{"2s1", "2s2", "2s3"} {
+			b.wants("2s1 2s2 2s3", b.create(at, true).SecretID, "GET /v1/agent/self", http.StatusOK, "")
+			for _, asked := range []string{"2s1", "2s2", "2s3"} { // as a client agent does
+				secret, began := b.create(at, true).SecretID, time.Now()
+				lab.Insist(b.Sites, asked, rpc.ACLResolve, &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}})
+				if waited := time.Since(began); waited > 500*time.Millisecond {
+					t.Errorf("%s has needed %v to resolve a token that %s has created", asked, waited, at)
+				}
 			}
 		}
 	})
