@@ -45,6 +45,14 @@ type Resolution struct {
 	Policies []*Policy
 	Global   bool   `cbor:",omitempty"`                   // the token is valid in all datacenters
 	Name     string `cbor:",omitempty" json:",omitempty"` // the token's
+	// Index is the token's ModifyIndex in the asker's datacenter. It is 0 if another datacenter has answered, or a server of 0.8.0.
+	Index uint64 `cbor:",omitempty" json:"-"`
+}
+
+// Cached describes an agent's copy of a token. The fields are those of Resolution.
+type Cached struct {
+	Global bool
+	Index  uint64
 }
 
 type ResolverConfig struct {

@@ -54,8 +54,8 @@ type ACLResolveRequest struct {
 	FromRemote bool `cbor:"Abroad"` // the name that earlier releases send
 	// OfServer is set by a branch if a server of its hub has subscribed with the alias in Token. A hub of 0.8.0 ignores it.
 	OfServer bool `cbor:",omitempty"`
-	// WasGlobal is Resolution.Global of the agent's cached copy of the token, if it has one. A server of 0.8.0 ignores it.
-	WasGlobal *bool `cbor:",omitempty"`
+	// Cached is set if the agent has a copy of the token. A server of 0.8.0 ignores it.
+	Cached *acl.Cached `cbor:",omitempty"`
 }
 
 // ACLResolveReply carries a token's accessor ID, expiry and policies.

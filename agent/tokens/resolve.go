@@ -12,7 +12,7 @@ import (
 func Resolve(ctx context.Context, c rpc.Caller, secret string, cached *acl.Resolution) (*acl.Resolution, error) {
 	in := &rpc.ACLResolveRequest{Target: rpc.Target{Token: secret}}
 	if cached != nil {
-		in.WasGlobal = new(cached.Global)
+		in.Cached = &acl.Cached{Global: cached.Global, Index: cached.Index}
 	}
 	out, err := rpc.Call(ctx, c, rpc.ACLResolve, in)
 	if err != nil {

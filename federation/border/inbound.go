@@ -88,6 +88,7 @@ func (g *Gate) resolve(ctx context.Context, next rpc.Caller, branch string, in *
 		return err
 	}
 	*out = *said
+	out.Index = 0 // it is from this datacenter's log
 	return nil
 }
 

@@ -31,7 +31,7 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	if err := s.Blocked(secret); err != nil && !in.FromRemote { // a token block applies only in the local datacenter
 		return nil, err
 	}
-	unsure := s.CannotRefuse(secret, in.WasGlobal) // asked first, because this server may catch up in between
+	unsure := s.CannotRefuse(secret, in.Cached) // asked first, because this server may catch up in between
 	now := s.Store.State().ACLs(nil)
 	token := now.TokenBySecret(secret)
 	switch {
@@ -46,6 +46,9 @@ func (s *Ops) resolve(ctx context.Context, in *rpc.ACLResolveRequest) (*rpc.ACLR
 	}
 	policies := token.Grants(now).Policies
 	said := acl.Resolution{Accessor: token.AccessorID, Name: token.Name, Ends: token.ExpirationTime, Policies: policies, Global: !token.Local}
+	if !in.FromRemote {
+		said.Index = token.ModifyIndex
+	}
 	return &rpc.ACLResolveReply{Resolution: said}, nil
 }
 
@@ -55,7 +58,7 @@ func (s *Ops) resolveAtPrimary(ctx context.Context, secret string, in *rpc.ACLRe
 	said, err := s.deps.Primary.Resolved(asking, secret)
 	stop()
 	switch {
-	case errors.Is(err, fault.UnknownToken) && s.CannotRefuse(secret, in.WasGlobal):
+	case errors.Is(err, fault.UnknownToken) && s.CannotRefuse(secret, in.Cached):
 		return nil, fault.Newf(fault.NoLeader, "No cluster leader")
 	case s.Stores(secret):
 		return s.resolve(ctx, in)

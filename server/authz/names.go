@@ -65,17 +65,20 @@ func (r *Authorizer) MayHaveMissed(secret string) bool {
 	return secret != "" && r.storesAgentTokens() && (r.Lags() || r.awaitsSecrets()) && !r.Stores(secret)
 }
 
-// CannotRefuse is MayHaveMissed for an agent's question about a token, whose refusal deletes the token from the agent's cache. It leaves
-// out a server that has merely lost its leader, because a token that was deleted before must stay refused during an outage.
-//
-// wasGlobal is nil unless the agent has the token. In a secondary datacenter, the primary's refusal is final for a global token, and
-// proves nothing for a local one.
-func (r *Authorizer) CannotRefuse(secret string, wasGlobal *bool) bool {
-	storedHere := r.storesAgentTokens()
-	if wasGlobal != nil && r.asksPrimary() {
-		storedHere = !*wasGlobal
+// CannotRefuse is MayHaveMissed for an agent's question about a token, whose refusal deletes the token from the agent's cache. A deleted
+// token must stay refused during an outage, so it leaves out a server that has merely lost its leader, and one that once had the token.
+// cached is the agent's copy, or nil.
+func (r *Authorizer) CannotRefuse(secret string, cached *acl.Cached) bool {
+	now := r.store.State().ACLs(nil)
+	switch {
+	case r.store.CaughtUp() && !r.awaitsSecrets(), now.TokenBySecret(secret) != nil:
+		return false
+	case cached == nil:
+		return r.storesAgentTokens()
+	case cached.Global && r.asksPrimary(): // the primary decides
+		return false
 	}
-	return storedHere && (!r.store.CaughtUp() || r.awaitsSecrets()) && !r.Stores(secret)
+	return cached.Index == 0 || now.TokenIndex() < cached.Index
 }
 
 // storesAgentTokens reports whether only this datacenter can know the agents' tokens. Those of enrolled machines are local.

@@ -53,20 +53,29 @@ func TestReturnedServerOfSecondary(t *testing.T) {
 	})
 }
 
-// TestServerWithoutLeaderRefusesDeletedToken has a server that has seen the deletion before the outage.
+// TestServerWithoutLeaderRefusesDeletedToken has a server that has seen the deletion before the outage, and that may restart in it.
 func TestServerWithoutLeaderRefusesDeletedToken(t *testing.T) {
 	t.Parallel()
-	lab.WithSites(t, "1s1 1s2 1s3 1c1", lab.Promotable, func(s *lab.Sites) {
-		b := blockLab{Sites: s}
-		token := b.create("1s1", false)
-		time.Sleep(time.Second)
-		b.wants("1c1", token.SecretID, "GET /v1/agent/self", http.StatusOK, "")
-		b.wants("1s1", lab.RootToken, "DELETE /v1/acl/token/"+token.AccessorID, http.StatusOK, "")
-		time.Sleep(time.Second)
-		s.Down("1s1", "1s2")
-		time.Sleep(time.Minute)
-		b.wants("1c1", token.SecretID, "GET /v1/agent/self", http.StatusForbidden, "")
-	})
+	for dc, keys := range map[string]string{"1": "1s1 1s2 1s3 1c1 2s1", "2": "1s1 2s1 2s2 2s3 2c1"} {
+		t.Run("dc"+dc, func(t *testing.T) {
+			withBlockLab(t, keys, "", "enable_token_replication = true", func(b blockLab) {
+				tokens := []*acl.Token{b.create(dc+"s1", true), b.create(dc+"s1", true)}
+				time.Sleep(time.Second)
+				for _, token := range tokens {
+					b.wants(dc+"c1", token.SecretID, "GET /v1/agent/self", http.StatusOK, "")
+					b.wants(dc+"s1", lab.RootToken, "DELETE /v1/acl/token/"+token.AccessorID, http.StatusOK, "")
+				}
+				time.Sleep(2 * time.Second)
+				b.Down(dc+"s1", dc+"s2")
+				for _, token := range tokens {
+					time.Sleep(time.Minute)
+					b.wants(dc+"c1", token.SecretID, "GET /v1/agent/self", http.StatusForbidden, "")
+					b.Down(dc + "s3")
+					b.Up(dc + "s3")
+				}
+			})
+		})
+	}
 }
 
 // TestNewLocalTokenWaitsForNoPrimary uses each token at a follower before that has applied it. The primary does not answer.
