@@ -27,6 +27,12 @@ func (w *world) changesServers(site string) {
 	w.change(func() { w.enrolment.orders.changedSites = append(w.enrolment.orders.changedSites, site) })
 }
 
+// revokeSite notes the revocation of a site, which also revokes its servers.
+func (o *orders) revokeSite(site string) {
+	o.revokedSites++
+	o.changedSites = append(o.changedSites, site)
+}
+
 // explain reports whether the orders include a new root, and each of the claimed changes.
 func (o *orders) explain(c trust.Claims) bool {
 	for _, server := range c.Servers {

@@ -200,7 +200,7 @@ func (w *world) noteRevocation(x *extra) {
 	x.revokedIn = w.rounds
 	w.noteRekeying()
 	if x.Server {
-		w.change(func() { w.enrolment.orders.revokedSites++ })
+		w.change(func() { w.enrolment.orders.revokeSite(x.site()) })
 	}
 }
 

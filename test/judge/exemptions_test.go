@@ -30,7 +30,12 @@ func TestExemptions(t *testing.T) {
 			if withoutRoot || w.mayConfirm(trust.Claims{Root: "rival"}) || w.mayConfirm(trust.Claims{RevokedSites: map[string]time.Time{"x": {}}}) {
 				t.Error("mayConfirm accepts a claim that no step has caused")
 			}
-			return w.mayConfirm(server)
+			confirms := w.mayConfirm(server)
+			w.enrolment.orders.revokeSite("dc2")
+			if server.RevokedSites = map[string]time.Time{"x": {}}; !w.enrolment.orders.explain(server) {
+				t.Error("the revocation of a site does not explain that of its server")
+			}
+			return confirms
 		},
 		model.EmptyDatacenter: func(w *world, inside bool) bool {
 			w.empty[dc2], w.empty[dc3] = inside, true
