@@ -118,7 +118,7 @@ func TestQueriesAwaitTheRestore(t *testing.T) {
 		third.apply(2, set("a", "w", "web", ""))
 		path.count(func() { path.servers = []*server{third} })
 		path.drop()
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the mirror meets the third cluster, within the restore window
 		want(t, "after a second rebuild", queryOf(t, m), "renamed old")
 		third.apply(3, setQuery("last"))
 		want(t, "after its first query", queryOf(t, m), "last renamed old")

@@ -41,7 +41,7 @@ func TestReturnedServerOfSecondary(t *testing.T) {
 	withBlockLab(t, "1s1 2s1 2s2 2s3 2c1", "", "enable_token_replication = true", func(b blockLab) {
 		b.Down("2s3")
 		local, global := b.create("2s1", true), b.create("1s1", false)
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // the followers apply the tokens
 		accepted := b.replies("2c1", local.SecretID, "GET /v1/agent/self", http.StatusOK, "")
 		b.Now("at first", accepted)
 		b.wants("2c1", global.SecretID, "GET /v1/agent/self", http.StatusOK, "")
@@ -60,15 +60,15 @@ func TestServerWithoutLeaderRefusesDeletedToken(t *testing.T) {
 		t.Run("dc"+dc, func(t *testing.T) {
 			withBlockLab(t, keys, "", "enable_token_replication = true", func(b blockLab) {
 				tokens := []*acl.Token{b.create(dc+"s1", true), b.create(dc+"s1", true)}
-				time.Sleep(time.Second)
+				time.Sleep(time.Second) // the followers apply the tokens
 				for _, token := range tokens {
 					b.wants(dc+"c1", token.SecretID, "GET /v1/agent/self", http.StatusOK, "")
 					b.wants(dc+"s1", lab.RootToken, "DELETE /v1/acl/token/"+token.AccessorID, http.StatusOK, "")
 				}
-				time.Sleep(2 * time.Second)
+				time.Sleep(2 * time.Second) // each server marks the deletions as committed on its disk
 				b.Down(dc+"s1", dc+"s2")
 				for _, token := range tokens {
-					time.Sleep(time.Minute)
+					time.Sleep(time.Minute) // longer than acl.token_ttl; the second token meets the restarted server
 					b.wants(dc+"c1", token.SecretID, "GET /v1/agent/self", http.StatusForbidden, "")
 					b.Down(dc + "s3")
 					b.Up(dc + "s3")

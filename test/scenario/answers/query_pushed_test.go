@@ -168,9 +168,9 @@ func TestOldResultYieldsToNewerViews(t *testing.T) {
 		update(query.Service{Service: "web", Near: query.NearAgent, Tags: []string{"none"}})
 		s.Eventually(time.Second, "emptied", s.Answers("1c1", "q.query", "NXDOMAIN"))
 		update(query.Service{Service: "web"})
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the views become newer than the empty result
 		s.Down("1s1")
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the views turn stale
 		s.Expect("without servers", "1c1", "q.query", "NOERROR stale 10.9.0.1")
 	})
 }
