@@ -9,6 +9,6 @@ lint: ### run gofmt, go vet and staticcheck on the main module
 	$(GO) vet -tags interop ./...
 	$(GO) tool staticcheck -tags interop ./...
 
-lint-all: lint ### also lint the other modules and the newer scripts (needs shellcheck; the first run compiles for many minutes)
+lint-all: lint ### also lint the other modules and the newer scripts (needs shellcheck; compiles for many minutes, fewer with SINCE=commit)
 	scripts/lint-scripts.sh
 	GO=$(GO) scripts/lint-modules.sh

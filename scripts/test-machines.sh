@@ -72,4 +72,11 @@ FORMATS=$formats scripts/packages.sh "$work/bin/consul" "$work" >/dev/null
 for format in $formats; do install -D -m 0644 "$work"/packages/*."$format" "$work/layer/srv/consul.$format"; done
 "$go" test -c -tags interop -o "$work/bin/machines.test" ./test/machines
 echo "test-machines: prepared after ${SECONDS}s"
-LAYER=$work/layer TMPDIR=$work/disks "$work/bin/machines.test" -test.v -boot "$PWD/scripts/boot.sh" "${@:2}"
+status=0
+LAYER=$work/layer TMPDIR=$work/disks "$work/bin/machines.test" -test.v -boot "$PWD/scripts/boot.sh" "${@:2}" | tee -i "$work/output" || status=$?
+# Repeats what the failed tests reported, because the states of their machines bury it.
+awk '/^=== (RUN|CONT|NAME) / { test = $3; next }
+	/^ +[a-z_]+\.go:[0-9]+: / { isState = / the state of / }
+	/^ *--- FAIL/ && said[$3] { printf "test-machines: FAILED %s\n%s", $3, said[$3] }
+	/^    / && !/^ *--- / && !isState { said[test] = said[test] substr($0, 1, 300) "\n" }' "$work/output"
+exit $status
