@@ -100,6 +100,42 @@ func TestPatchesSurviveOnlyWhole(t *testing.T) {
 	}
 }
 
+// A seeded sequence gives each name a result, a tombstone or nothing. The file must follow every step.
+func TestFileFollowsEveryChange(t *testing.T) {
+	random, f := rand.New(rand.NewPCG(1, 2)), &file{path: filepath.Join(t.TempDir(), "queries")}
+	describe := func(results, tombstones []savedResult) (all []string) {
+		for _, r := range results {
+			tombstones = append(tombstones, r.Emptied...)
+			if r.Name != "" {
+				all = append(all, fmt.Sprintf("%s has the port %d", r.Name, r.Answer.Instances[0].Service.Port))
+			}
+		}
+		for _, r := range tombstones {
+			all = append(all, fmt.Sprintf("%s is empty since %d", r.Name, r.Answer.Index))
+		}
+		slices.Sort(all)
+		return all
+	}
+	for step := 1; step <= 100; step++ {
+		var results, tombstones []savedResult
+		for _, name := range []string{"a", "b"} {
+			switch r := fetched(random, uint64(step), map[int]int{1: step}, false); random.IntN(3) {
+			case 0:
+				r.Name = name
+				results = append(results, r)
+			case 1:
+				tombstones = append(tombstones, savedResult{Name: name, Answer: Answer{Index: uint64(step)}})
+			}
+		}
+		if err := f.write("", results, tombstones); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := describe(harness.Good(readFile(f.path))(t), nil), describe(results, tombstones); !slices.Equal(got, want) {
+			t.Fatalf("after step %d the file says %q, want %q", step, got, want)
+		}
+	}
+}
+
 func TestCompactedSharesWithoutChange(t *testing.T) {
 	ports := map[int]int{}
 	for id := range 100 {

@@ -15,7 +15,7 @@ import (
 const fewPatches = 64 << 10
 
 // file writes the results of a Cache. It appends patches, and rewrites the file when they have outgrown the rest. It also does so when a
-// result has gone without a tombstone, because the token may no longer be allowed to read it.
+// name has gone: the token may no longer be allowed to read its result, and its tombstone would hide the instances after a restart.
 type file struct {
 	path    string
 	owner   string
@@ -59,6 +59,7 @@ func (f *file) update(owner string, results, tombstones []savedResult) (patches 
 	for _, r := range slices.Backward(results) {
 		was, source := old[r.key()], r.Answer.held()
 		delete(old, r.key())
+		delete(oldEmptied, r.key())
 		if was.source != nil && slices.Equal(was.source, source) && was.Answer.Index == r.Answer.Index {
 			f.results[r.key()] = was
 			continue
@@ -77,8 +78,9 @@ func (f *file) update(owner string, results, tombstones []savedResult) (patches 
 		if f.emptied[t.key()] = t.Answer.Index; oldEmptied[t.key()] != t.Answer.Index {
 			patches = append(patches, patch{Result: t, Emptied: true})
 		}
+		delete(oldEmptied, t.key())
 	}
-	return patches, ok && len(old) == 0
+	return patches, ok && len(old)+len(oldEmptied) == 0
 }
 
 func (f *file) rewrite(results, tombstones []savedResult) error {
