@@ -144,8 +144,9 @@ func AnswerExemptions() []Terms {
 		Permit:    "R1: not knowing is SERVFAIL.",
 	}, {
 		Name: ExecutionByLeader, Limit: catchUp,
-		Condition: "An execution over HTTP fails without a leader. The limit begins when the agent reaches one.",
-		Permit:    "G2 holds for DNS. docs/reference/api.md: the default consistency needs a leader.",
+		Condition: "An execution over HTTP fails without a leader that can check the token. The limit begins when the agent reaches one.",
+		Permit: "G2 holds for DNS. docs/reference/api.md: the default consistency needs a leader. docs/concepts/outages.md: a restarted " +
+			"server without copies of the tokens cannot check them while the primary is down.",
 	}, {
 		Name: FirstLookup, Limit: SecondLookup,
 		Condition: "A name that is not in memory is SERVFAIL while the agent, or a server on the way, opens a connection.",

@@ -37,7 +37,7 @@ type circumstances struct {
 	refused    [Datacenters]series[bool] // forgotten, and not to return
 	primary    series[reach]             // of the datacenter that is the primary at each time
 	hasServers series[bool]              // the agent is a running server, or connects to one of its datacenter
-	hasLeader  series[bool]              // the agent connects to the leader of its datacenter
+	hasLeader  series[bool]              // the agent connects to the leader of its datacenter, which can check its token
 	accepted   series[bool]              // the token is valid everywhere
 	atHome     series[bool]              // the token is valid in the own datacenter
 	asleep     series[bool]
@@ -106,7 +106,8 @@ func survey(r *Record) []circumstances {
 		for a, m := range scene.Machines {
 			c := &all[a]
 			c.hasServers.put(scene.At, n.anyServer(r.Agents[a].DC, m.Calls.Has), equal)
-			c.hasLeader.put(scene.At, n.anyServer(r.Agents[a].DC, func(l int) bool { return m.Calls.Has(l) && n.leads(l) }), equal)
+			executes := func(l int) bool { return m.Calls.Has(l) && n.leads(l) && n.checks(l, a) }
+			c.hasLeader.put(scene.At, n.anyServer(r.Agents[a].DC, executes), equal)
 			c.accepted.put(scene.At, !slices.Contains(m.Accepted[:r.datacenters()], false), equal)
 			c.atHome.put(scene.At, m.Accepted[r.Agents[a].DC], equal)
 			c.asleep.put(scene.At, m.Asleep, equal)
