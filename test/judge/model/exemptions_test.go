@@ -134,6 +134,11 @@ func exemptionPairs() map[Exemption][]pair {
 			s.has(10, dc2, "web")
 			s.has(x, dc2, "web", 1)
 			s.says(30, remote).Failed = true
+		}}, {28, 20, func(s *story, x float64) { // so it is on the steered port
+			s.Uplinks[dc2] = FarUplink()
+			s.has(10, dc2, "web")
+			s.has(x, dc2, "web", 1)
+			s.says(30, health).Failed = true
 		}}, {29, 31, func(s *story, x float64) { // an execution over HTTP asks the failover target for a name that the copy lacks
 			s.Uplinks[dc2] = FarUplink()
 			s.has(10, dc2, "web")

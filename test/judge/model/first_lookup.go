@@ -21,7 +21,7 @@ type Dial struct {
 // lost or queued packets excuse an error.
 func (t *trial) missesFirstLookup() bool {
 	switch {
-	case !t.Failed || t.Name.Route != 0 || t.hasInMemory():
+	case !t.Failed || t.Name.Route.IsList() || t.hasInMemory():
 		return false
 	case t.Name.HTTP: // it waits for longer than a round trip
 		return t.exempt(UncopiedName, t.needsAcross(func(x *target) bool { return t.serverLacks(x) && t.wasDelayed(x, t.Asked) }))
@@ -31,7 +31,7 @@ func (t *trial) missesFirstLookup() bool {
 			return t.Asked-first <= t.self.uplinks[x.DC].Spell && t.wasDelayed(x, max(first, t.Asked-SecondLookup))
 		}))
 	}
-	excused := t.exempt(FirstLookup, slices.ContainsFunc(t.Dials, t.waitsFor)) ||
+	excused := t.exempt(FirstLookup, t.Name.Route == 0 && slices.ContainsFunc(t.Dials, t.waitsFor)) ||
 		t.exempt(UncopiedName, t.needsAcross(func(x *target) bool { return t.serverLacks(x) && t.isTooSlow(x) }))
 	if excused && t.memory.missed == nil {
 		t.memory.missed = t.Answer
