@@ -195,7 +195,12 @@ func (w *world) emptyPrimary() {
 	for _, dc := range candidates {
 		w.copyTokens(dc)
 	}
+	heal := func() {}
+	if len(candidates) > 1 && w.random.IntN(2) == 0 { // the other candidate then has the last copy of some writes
+		heal = w.cutOff("datacenter cut off", w.apart(w.all(candidates[0])))
+	}
 	w.destroy(emptied, w.erase)
+	heal()
 	if w.random.IntN(3) > 0 {
 		w.note("        %s starts empty", emptied)
 		w.change(func() { w.empty[emptied] = true })
