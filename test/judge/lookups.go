@@ -81,7 +81,7 @@ func (c *changer) demandUsers(random *rand.Rand, asked map[*machine]lookup) {
 		listed := slices.ContainsFunc(r.Users, func(u lookups.User) bool {
 			return c.isNodeOf(m, u) && !strings.HasPrefix(u.Name, lookups.Any) && u.Last.After(l.at.Add(-2*time.Second))
 		})
-		used := ok && time.Since(l.at) < since && !c.isInGap(m, r.Unknown)
+		used := ok && time.Since(l.at) < since && !c.isInGap(m, l, r.Unknown)
 		if used && listed {
 			c.countJudged(Lookups)
 		}
@@ -92,9 +92,12 @@ func (c *changer) demandUsers(random *rand.Rand, asked map[*machine]lookup) {
 	}
 }
 
-// isInGap reports whether one of the gaps may concern a machine.
-func (w *world) isInGap(m *machine, gaps []lookups.Gap) bool {
+// isInGap reports whether one of the gaps may concern a lookup at a machine.
+func (w *world) isInGap(m *machine, l lookup, gaps []lookups.Gap) bool {
 	return slices.ContainsFunc(gaps, func(g lookups.Gap) bool {
+		if g.Cause == lookups.FailedQuery { // most reports have it, because other names of the template fail
+			return l.query
+		}
 		return g.Agents == 0 || len(g.Nodes) < g.Agents || slices.ContainsFunc(g.Nodes, func(node string) bool {
 			return w.isNodeOf(m, lookups.User{Datacenter: g.Datacenter, Node: node})
 		})
