@@ -12,6 +12,13 @@ bench: ## run the benchmarks (BENCH=regexp, BENCHTIME, BENCHCOUNT)
 bench-table: build ### measure the table of docs/internals/performance.md again (root; half an hour; ONLY='dns mesh')
 	@GO=$(GO) scripts/bench-table.sh $(BINARY) $(BUILD)/bench-table
 
+bench-operations: build ### measure 240 operations beside the binary FORMER, or else the release FROM (root; half an hour; RUN=regexp, ROUNDS, IDLE, PROFILES)
+	$(if $(FORMER),,rm -rf $(BUILD)/former && mkdir $(BUILD)/former && git archive $(or $(FROM),7b9dedf) | tar -x -C $(BUILD)/former && \
+		$(MAKE) -s -C $(BUILD)/former build && mv $(BUILD)/former/$(BINARY) $(BINARY)-former && rm -rf $(BUILD)/former)
+	$(WITH_BINARY) $(GO) test -count=1 -v -vet=off -timeout 3h $(IN_NAMESPACE) -run '^TestOperations$$' ./test/bench/operations -args \
+		-former=$(abspath $(or $(FORMER),$(BINARY)-former)) -only='$(value RUN)' -rounds=$(or $(ROUNDS),5) -idle=$(or $(IDLE),20s) \
+		-profiles=$(abspath $(PROFILES))
+
 bench-dns: build ### measure DNS beside NSD, gdnsd, unbound, dnsmasq and a bare echo: CPU, latency, floods (root for installing them; ROUNDS, NAMES, PARTS, FORMER, SETTINGS, LOADS)
 	GO=$(GO) scripts/bench-dns.sh $(BINARY)
 

@@ -14,7 +14,7 @@ measure() {
 	case $1 in
 	dns) PARTS='records resolver steering one latency cluster' scripts/bench-dns.sh "$binary" ;;
 	busy) PARTS=busy SECONDS_EACH=2 SETTINGS=two-cores scripts/bench-dns.sh "$binary" ;;
-	http) bench ./test/bench 'HTTP$|Reads$|Register$|Scale$|Watchers$|MillionKeys$' 1x ;;
+	http) bench ./test/bench 'HTTP$|Scale$|Watchers$|MillionKeys$' 1x ;;
 	writes) bench ./store KeyWrites 10240x ;;
 	checks) bench ./checks Probe 1s ;;
 	mesh) scripts/interop-mesh.sh "$binary" '^TestSpeed$' ;;
@@ -107,13 +107,10 @@ tee "$dir/table.md" <<TABLE
 |---|---|---|
 | CPU for a read of a key | $(metric CPU-us/key) µs | ratio to bare \`net/http\`: $(metric key/bare) |
 | CPU for the health of 100 instances | $(metric CPU-us/100-instances) µs | ratio to bare \`net/http\`: $(metric 100-instances/bare) |
-| CPU of three servers for a read at a follower | $(metric cpu-us/follower-default) µs | with \`?stale\`: $(metric cpu-us/follower-stale) µs |
 | the last of 2,000 blocking queries is answered | $(metric 'last-woken-ms(median)') ms | bare \`net/http\`: $(metric 'floor-last-woken-ms(median)') ms |
 | memory for a blocking query | $(metric KiB/watcher) KiB | bare \`net/http\`: $(metric floor-KiB/watcher) KiB |
 | KV writes a second, 1 writer | $(metric writes/s writes) | bare Raft: $(metric bare-writes/s writes) |
 | KV writes a second, 64 writers | $(metric writes/s writes 3) | bare Raft: $(metric bare-writes/s writes 3) |
-| registrations a second at a client agent, 1 writer | $(metric client-one-writer/s) | |
-| the same with 64 writers | $(metric client/s) | |
 | a server's memory for a key of 100 bytes | $(metric B/key) bytes | |
 | a killed server with 30,000 instances answers DNS | $(metric 'restart-ms(median)') ms | |
 | a snapshot of a million keys | $(metric snapshot-s) s | |

@@ -2,12 +2,14 @@ package bench_test
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -86,4 +88,31 @@ func startBare(b *testing.B, agent string, paths ...string) (host string, pid in
 		return err == nil && c.Close() == nil
 	})
 	return host, cmd.Process.Pid
+}
+
+// get requests url the given number of times over four connections.
+func get(b *testing.B, url string, times int) {
+	b.Helper()
+	const callers = 4
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: callers}}
+	defer client.CloseIdleConnections()
+	var wg sync.WaitGroup
+	for range callers {
+		wg.Go(func() {
+			for range times / callers {
+				r, err := client.Get(url)
+				if err != nil {
+					b.Error(err)
+					return
+				}
+				_, err = io.Copy(io.Discard, r.Body)
+				_ = r.Body.Close()
+				if err != nil || r.StatusCode != http.StatusOK {
+					b.Errorf("status %d: %v", r.StatusCode, err)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
 }
