@@ -217,7 +217,7 @@ func (w *world) credentialsWork(m *machine, dc model.Datacenter, want bool) erro
 	cert, err := id.Certificate()
 	w.onDisk(err)
 	for _, addr := range w.serverPorts(dc) {
-		// A refusal from another datacenter takes two round trips. If lost packets delay it, it looks like an acceptance, but a server
+		// A refusal from another datacenter takes a round trip. If lost packets delay it, it looks like an acceptance, but a server
 		// that really accepts the certificate does so each time.
 		wait, tries := time.Second+2*w.layout.farRoundTrip(), 3
 		if want {
@@ -241,11 +241,16 @@ func (w *world) credentialsWork(m *machine, dc model.Datacenter, want bool) erro
 // takesCertificate reports whether a server keeps a connection open after the handshake. It closes c.
 func takesCertificate(c net.Conn, cert *tls.Certificate, wait time.Duration) bool {
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(wait)) // a closed connection fails below
-	_, err := io.Copy(io.Discard, tls.Client(c, &tls.Config{
+	session := tls.Client(c, &tls.Config{
 		InsecureSkipVerify:   true, // only the server's verdict matters
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil },
-	}))
+	})
+	_ = c.SetDeadline(time.Now().Add(patience)) // a closed connection fails below
+	err := session.Handshake()
+	if err == nil { // the server sees the certificate only now
+		_ = c.SetDeadline(time.Now().Add(wait))
+		_, err = io.Copy(io.Discard, session)
+	}
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
