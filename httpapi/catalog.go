@@ -226,12 +226,19 @@ func (s catalogAPI) instances(w http.ResponseWriter, r *http.Request, set func(*
 	}
 	set(in)
 	return edge.ReadList(w, r, s.Base, rpc.CatalogService, in, func(out *rpc.InstancesReply) (any, error) {
-		flat := make([]*catalog.ServiceNode, len(out.Instances))
-		for i, inst := range out.Instances {
-			flat[i] = edge.Flat(s.Translator().Instance(inst))
+		if s.config().TranslateWANAddrs {
+			return flatten(s.Translator(), out.Instances), nil
 		}
-		return flat, nil
+		return s.encodedFlat.EncodeAs(out.Instances, func(list []*catalog.Instance) any { return flatten(edge.Translator{}, list) }), nil
 	})
+}
+
+func flatten(t edge.Translator, list []*catalog.Instance) []*catalog.ServiceNode {
+	flat := make([]*catalog.ServiceNode, len(list))
+	for i, inst := range list {
+		flat[i] = edge.Flat(t.Instance(inst))
+	}
+	return flat
 }
 
 // gatewayServices serves /v1/catalog/gateway-services/. The list is always empty,

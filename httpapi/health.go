@@ -71,7 +71,7 @@ func (s healthAPI) checks(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return edge.ReadList(w, r, s.Base, rpc.HealthChecks, &rpc.ChecksRequest{ReadOptions: in.ReadOptions, Service: in.Service}, listChecks)
+	return edge.ReadList(w, r, s.Base, rpc.HealthChecks, &rpc.ChecksRequest{ReadOptions: in.ReadOptions, Service: in.Service}, s.listChecks)
 }
 
 func (s healthAPI) node(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -83,7 +83,7 @@ func (s healthAPI) node(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return edge.ReadList(w, r, s.Base, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: opts, Node: name}, listChecks)
+	return edge.ReadList(w, r, s.Base, rpc.HealthNode, &rpc.NodeRequest{ReadOptions: opts, Node: name}, s.listChecks)
 }
 
 func (s healthAPI) state(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -95,7 +95,9 @@ func (s healthAPI) state(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return edge.ReadList(w, r, s.Base, rpc.HealthState, &rpc.StateRequest{ReadOptions: opts, State: catalog.Status(state)}, listChecks)
+	return edge.ReadList(w, r, s.Base, rpc.HealthState, &rpc.StateRequest{ReadOptions: opts, State: catalog.Status(state)}, s.listChecks)
 }
 
-func listChecks(out *rpc.ChecksReply) (any, error) { return edge.List(out.Checks), nil }
+func (s healthAPI) listChecks(out *rpc.ChecksReply) (any, error) {
+	return s.encodedChecks.Encode(out.Checks, edge.List), nil
+}

@@ -138,6 +138,8 @@ type Server struct {
 	scraping   chan struct{} // held while the metrics are collected for a request
 
 	encodedInstances edge.ResponseCache[catalog.Instance]
+	encodedFlat      edge.ResponseCache[catalog.Instance]
+	encodedChecks    edge.ResponseCache[catalog.Check]
 	encodedNodes     edge.ResponseCache[catalog.Node]
 	encodedServices  edge.SharedMap[[]string]
 }

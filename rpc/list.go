@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"reflect"
+	"slices"
 
 	"consul.internal/internal/memory"
 )
@@ -19,11 +20,26 @@ type List interface {
 	Take() List
 	// Append adds the items that decode stores in a slice of the list's type.
 	Append(decode func(into any) error) error
+	// Add adds the items of a list of the same type.
+	Add(other List)
+	// Copy returns a new list with the items from first up to next.
+	Copy(first, next int) List
+	// Has reports whether the items of other follow from first on. It compares pointers.
+	Has(first int, other List) bool
 }
 
-type list[T any] struct{ items *[]T }
+// SharedList returns the list of a reply if nobody modifies its items, and otherwise nil.
+func SharedList(reply any) List {
+	l, isList := reply.(Listing)
+	if _, isBuiltAnew := reply.(*InventoryReply); !isList || isBuiltAnew {
+		return nil
+	}
+	return l.List()
+}
 
-func listOf[T any](items *[]T) List { return list[T]{items} }
+type list[T comparable] struct{ items *[]T }
+
+func listOf[T comparable](items *[]T) List { return list[T]{items} }
 
 func (l list[T]) Len() int     { return len(*l.items) }
 func (l list[T]) At(i int) any { return (*l.items)[i] }
@@ -39,6 +55,17 @@ func (l list[T]) Append(decode func(into any) error) error {
 	err := decode(&more)
 	*l.items = append(*l.items, more...)
 	return err
+}
+
+func (l list[T]) Add(other List) { *l.items = append(*l.items, *other.(list[T]).items...) }
+
+func (l list[T]) Copy(first, next int) List {
+	return list[T]{new(slices.Clone((*l.items)[first:next]))}
+}
+
+func (l list[T]) Has(first int, other List) bool {
+	part, ok := other.(list[T])
+	return ok && first+part.Len() <= l.Len() && slices.Equal((*l.items)[first:first+part.Len()], *part.items)
 }
 
 func (r *NodesReply) List() List     { return listOf(&r.Nodes) }

@@ -142,6 +142,11 @@ type sharedList[T any] struct {
 // Encode returns the cached or new response for records. If there are no records, it returns an empty list. present converts the
 // records to the value to encode. Its result is cached, so it must depend only on its argument.
 func (s *ResponseCache[T]) Encode(records []*T, present func([]*T) []*T) any {
+	return s.EncodeAs(records, func(records []*T) any { return present(records) })
+}
+
+// EncodeAs is like Encode, for records that the API shows as another type.
+func (s *ResponseCache[T]) EncodeAs(records []*T, present func([]*T) any) any {
 	if len(records) == 0 {
 		return List(records)
 	}

@@ -16,11 +16,14 @@ import (
 )
 
 // grpcCodec adapts codec.Codec to gRPC's encoding.CodecV2.
-type grpcCodec struct{ *codec.Codec }
+type grpcCodec struct {
+	*codec.Codec
+	recent *recentLists
+}
 
 func newCodec() (grpcCodec, error) {
 	c, err := codec.New()
-	return grpcCodec{c}, err
+	return grpcCodec{c, new(recentLists)}, err
 }
 
 // Name returns the subtype in application/grpc+cbor.
@@ -115,7 +118,7 @@ func (c grpcCodec) decode(data mem.BufferSlice, into *incomingMessage) error {
 	defer buf.Free()
 	encoded, r := buf.ReadOnlyData(), into.receiver
 	if into.isPart {
-		return r.out.(rpc.Listing).List().Append(func(items any) error { return r.decode(into.call, c, encoded, items, true) })
+		return r.decode(into.call, c, encoded, r.out, true)
 	}
 	reflect.ValueOf(into.body).Elem().SetZero()
 	if r == nil {

@@ -135,7 +135,7 @@ func (r *receiver) admit(ctx context.Context, length, bytes int, isPart bool) er
 
 // decode decodes one message after it has made room for the result, and for the encoding in which the request passes that on.
 func (r *receiver) decode(ctx context.Context, c grpcCodec, data []byte, into any, isPart bool) error {
-	return c.DecodeWithin(data, into, func(decoded int) error {
+	return c.decodeReply(data, into, isPart, func(decoded int) error {
 		bytes := decoded + len(data)
 		if err := r.admit(ctx, len(data), bytes, isPart); err != nil {
 			return err

@@ -88,7 +88,7 @@ func (r *replier) withOutlet(ctx context.Context) context.Context {
 
 func (r *replier) encode(ctx context.Context, size int, v any) ([]byte, error) {
 	return cpu.Compute(ctx, size, func() ([]byte, error) {
-		encoded, err := r.codec.Encode(v)
+		encoded, err := r.codec.encodeReply(v, size)
 		return encoded, errEncoding(err)
 	})
 }
@@ -161,7 +161,7 @@ func (r *replier) sendItems(ctx context.Context, watch rpc.Watch) error {
 	for next := 0; next < items.Len(); {
 		cpu.Pace(ctx) // short lists get their turns between the parts
 		part, err := cpu.Compute(ctx, smallReply(), func() (part []byte, err error) {
-			part, next, err = r.codec.EncodeItems(items, next, smallReply())
+			part, next, err = r.codec.encodePart(r.out, items, next)
 			return part, errEncoding(err)
 		})
 		if err == nil {

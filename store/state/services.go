@@ -89,29 +89,34 @@ func (s *State) EveryService() iter.Seq[*catalog.Service] {
 func (s *State) HasService(name string) bool { return s.ruleReader().hasInstance(name) }
 
 // CatalogService returns a service's instances, without checks, sorted by node and ID. If connect is
-// true, it returns the service's mesh proxies and native instances instead.
+// true, it returns the service's mesh proxies and native instances instead. Callers share the instances and must not modify them.
 func (s *State) CatalogService(ws memdb.WatchSet, name string, connect bool) (uint64, []*catalog.Instance) {
-	return s.instances(ws, name, keyCatalog, connect, bareInstance)
+	return s.sharedInstances(ws, name, keyCatalog, connect, bareInstance)
 }
 
-// ServiceInstances is like CatalogService but includes each instance's service and node checks. The result is cached per raft
-// index, so that the instances are joined and encoded only once. Callers share the instances and must not modify them.
+// ServiceInstances is like CatalogService but includes each instance's service and node checks.
 func (s *State) ServiceInstances(ws memdb.WatchSet, name string, connect bool) (uint64, []*catalog.Instance) {
+	return s.sharedInstances(ws, name, keyHealth, connect, instance)
+}
+
+// sharedInstances is like instances. It caches the result per raft index, so that the instances are joined and encoded only once.
+func (s *State) sharedInstances(ws memdb.WatchSet, name, kind string, connect bool,
+	load func(*memdb.Txn, *serviceRow) *catalog.Instance) (uint64, []*catalog.Instance) {
 	if connect {
-		return s.instances(ws, name, keyHealth, connect, instance)
+		return s.instances(ws, name, kind, connect, load)
 	}
-	db, folded := s.db.Load(), catalog.Fold(name)
-	tx, key := db.Txn(false), joinKey(keyHealth+folded)
+	db := s.db.Load()
+	tx, key := db.Txn(false), joinKey(kind+catalog.Fold(name))
 	if row, ok := first[*indexRow](tx, tableIndexes, primary, key); ok {
-		if instances, ok := db.joined.Get(serviceVersion{folded, row.Index}); ok {
+		if instances, ok := db.joined.Get(serviceVersion{key, row.Index}); ok {
 			ws.Add(db.replaced)
 			firstWatched[*indexRow](tx, ws, tableIndexes, primary, key)
 			return row.Index, slices.Clone(instances)
 		}
 	}
-	index, instances := s.instances(ws, name, keyHealth, false, instance)
+	index, instances := s.instances(ws, name, kind, false, load)
 	if len(instances) > 0 && db == s.db.Load() {
-		db.joined.Put(serviceVersion{folded, index}, slices.Clone(instances))
+		db.joined.Put(serviceVersion{key, index}, slices.Clone(instances))
 	}
 	return index, instances
 }
@@ -128,7 +133,7 @@ func (s *State) QueryInstances(ws memdb.WatchSet, name string, connect bool) (ui
 
 // serviceVersion identifies the instances of a service at one index.
 type serviceVersion struct {
-	name  string
+	key   string // of the service's index row
 	index uint64
 }
 
