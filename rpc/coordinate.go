@@ -16,6 +16,8 @@ var (
 type CoordinateUpdateRequest struct {
 	Target
 	catalog.NodeCoordinate
+	// Drifts marks an agent's own estimate, which never stands quite still. The leader writes its small moves rarely.
+	Drifts bool `cbor:",omitempty" json:"-"`
 }
 
 // CoordinateNodesRequest asks for the coordinates of all nodes.

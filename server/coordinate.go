@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -28,6 +29,10 @@ const (
 	// That is twice the rate at which agents send updates.
 	coordinateBatch   = 128
 	coordinateBatches = 5
+	// An agent's move of less than coordinateStep seconds is written only after coordinateRest, because each write reaches the disks of
+	// all servers.
+	coordinateStep = 0.001
+	coordinateRest = 5 * time.Minute
 )
 
 // coordinateBuffer collects coordinate updates until they are written.
@@ -35,16 +40,20 @@ type coordinateBuffer struct {
 	mu      sync.Mutex
 	pending map[coordinateKey]catalog.NodeCoordinate
 	dropped int
+	written map[coordinateKey]time.Time // when take has returned each one, within coordinateRest
 }
 
 type coordinateKey struct{ node, segment string }
 
 // add buffers an update, replacing any earlier one for the same node and segment. It drops updates
-// that exceed the per-period write limit.
-func (m *coordinateBuffer) add(c catalog.NodeCoordinate) {
+// that exceed the per-period write limit. isDrift says that the node has hardly moved.
+func (m *coordinateBuffer) add(c catalog.NodeCoordinate, isDrift bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := coordinateKey{catalog.Fold(c.Node), c.Segment}
+	if _, waits := m.pending[key]; isDrift && !waits && time.Since(m.written[key]) < coordinateRest {
+		return
+	}
 	if _, known := m.pending[key]; !known && len(m.pending) >= coordinateBatch*coordinateBatches {
 		m.dropped++
 		return
@@ -59,8 +68,12 @@ func (m *coordinateBuffer) add(c catalog.NodeCoordinate) {
 func (m *coordinateBuffer) take() (updates []catalog.NodeCoordinate, dropped int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, c := range m.pending {
-		updates = append(updates, c)
+	if m.written == nil {
+		m.written = map[coordinateKey]time.Time{}
+	}
+	maps.DeleteFunc(m.written, func(_ coordinateKey, at time.Time) bool { return time.Since(at) >= coordinateRest })
+	for key, c := range m.pending {
+		updates, m.written[key] = append(updates, c), time.Now()
 	}
 	slices.SortFunc(updates, func(a, b catalog.NodeCoordinate) int {
 		return cmp.Or(strings.Compare(a.Node, b.Node), strings.Compare(a.Segment, b.Segment))
@@ -94,8 +107,10 @@ func (s *Server) flushCoordinates(ctx context.Context) error {
 		s.Log.Warn("Discarded coordinate updates: too many at once; agents will report them again",
 			zap.Int("number_discarded", dropped))
 	}
-	// Skip unchanged coordinates: most nodes do not move.
-	updates = slices.DeleteFunc(updates, func(c catalog.NodeCoordinate) bool { return coordinateUnchanged(s.Store.State(), c) })
+	updates = slices.DeleteFunc(updates, func(c catalog.NodeCoordinate) bool {
+		stored := storedCoordinate(s.Store.State(), c)
+		return stored != nil && stored.Same(c.Coord)
+	})
 	for batch := range slices.Chunk(updates, coordinateBatch) {
 		err := s.Write(ctx, func(ctx context.Context) (uint64, error) { return 0, store.UpdateCoordinates(ctx, s.Store, batch) })
 		if err != nil {
@@ -105,9 +120,13 @@ func (s *Server) flushCoordinates(ctx context.Context) error {
 	return nil
 }
 
-func coordinateUnchanged(now *state.State, c catalog.NodeCoordinate) bool {
+// storedCoordinate returns the coordinate that an update would replace, or nil.
+func storedCoordinate(now *state.State, c catalog.NodeCoordinate) *catalog.Coordinate {
 	_, known := now.NodeCoordinates(nil, c.Node)
-	return slices.ContainsFunc(known, func(k *catalog.NodeCoordinate) bool { return k.Segment == c.Segment && k.Coord.Same(c.Coord) })
+	if i := slices.IndexFunc(known, func(k *catalog.NodeCoordinate) bool { return k.Segment == c.Segment }); i >= 0 {
+		return known[i].Coord
+	}
+	return nil
 }
 
 // coordinateUpdate buffers the coordinate that an agent reports. Only the leader accepts it. A node that
@@ -134,7 +153,8 @@ func (s *Server) coordinateUpdate(ctx context.Context, in *rpc.CoordinateUpdateR
 		return nil, fault.Newf(fault.NotLeader, "this server is not the leader, which stores network coordinates; try again")
 	}
 	if n, ok := s.Store.State().Node(in.Node); ok && catalog.EqualFold(n.Name, in.Node) {
-		s.coordinates.add(in.NodeCoordinate)
+		stored := storedCoordinate(s.Store.State(), in.NodeCoordinate)
+		s.coordinates.add(in.NodeCoordinate, in.Drifts && stored != nil && stored.Shift(in.Coord) < coordinateStep)
 	}
 	return new(rpc.Empty), nil
 }

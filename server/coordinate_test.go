@@ -96,6 +96,37 @@ func TestCoordinateBatches(t *testing.T) {
 	})
 }
 
+func TestDriftIsWrittenRarely(t *testing.T) {
+	withCoordinateWriter(t, func(t *testing.T, s *server.Server, st *store.Store) {
+		node(t, s, "n1")
+		report := func(x float64, drifts bool, want float64) {
+			t.Helper()
+			in := &rpc.CoordinateUpdateRequest{NodeCoordinate: catalog.NodeCoordinate{Node: "n1", Coord: at(x)}, Drifts: drifts}
+			if _, err := rpc.Call(t.Context(), s, rpc.CoordinateUpdate, in); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(15 * time.Second) // an agent's interval
+			if _, got := st.State().NodeCoordinates(nil, "n1"); len(got) != 1 || got[0].Coord.Vec[0] != want {
+				t.Fatalf("after the report of %v, the catalog has %v, want %v", x, got, want)
+			}
+		}
+		report(0, true, 0)
+		report(0.0006, true, 0)
+		report(0.0012, true, 0.0012) // small moves add up
+		report(0.0013, false, 0.0013)
+		for range 19 {
+			report(0.0014, true, 0.0013)
+		}
+		time.Sleep(15 * time.Second) // five minutes have passed since the last write
+		report(0.0014, true, 0.0014)
+		if _, err := rpc.Call(t.Context(), s, rpc.CatalogDeregister, &rpc.DeregisterRequest{Deregistration: catalog.Deregistration{Node: "n1"}}); err != nil {
+			t.Fatal(err)
+		}
+		node(t, s, "n1")
+		report(0.0014, true, 0.0014) // the node has lost its coordinate
+	})
+}
+
 // TestTooManyCoordinates checks that one period writes five entries with 128 updates, and drops
 // the rest.
 func TestTooManyCoordinates(t *testing.T) {

@@ -62,6 +62,7 @@ func (p *Pools) sendCoordinate(ctx context.Context, caller rpc.Caller, token str
 	_, err = rpc.Call(ctx, caller, rpc.CoordinateUpdate, &rpc.CoordinateUpdateRequest{
 		Target:         rpc.Target{Token: token},
 		NodeCoordinate: catalog.NodeCoordinate{Node: p.self.Name, Coord: &place},
+		Drifts:         true,
 	})
 	return err
 }

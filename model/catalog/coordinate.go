@@ -67,3 +67,9 @@ func (c *Coordinate) Distance(o *Coordinate) float64 {
 func (c *Coordinate) Same(o *Coordinate) bool {
 	return c.Error == o.Error && c.Adjustment == o.Adjustment && c.Height == o.Height && slices.Equal(c.Vec, o.Vec)
 }
+
+// Shift returns the number of seconds by which a move from c to o changes the distance to any other node, at most.
+func (c *Coordinate) Shift(o *Coordinate) float64 {
+	flat := (&Coordinate{Vec: c.Vec}).Distance(&Coordinate{Vec: o.Vec})
+	return flat + math.Abs(o.Height-c.Height) + math.Abs(o.Adjustment-c.Adjustment)
+}
