@@ -3,6 +3,7 @@ package acl
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -336,7 +337,7 @@ func (r *Resolver) finish(secret string, f *lookup, said *Resolution, err error)
 
 // newEntry compiles the policies of a reply, unless a cached token has the same ones.
 func (r *Resolver) newEntry(said *Resolution) (*cachedToken, error) {
-	e := &cachedToken{group: string(hashOf(said.Policies))}
+	e := &cachedToken{group: groupOf(said.Policies)}
 	who := &Principal{Accessor: said.Accessor, Name: said.Name, Ends: said.Ends, resolved: new(*said)}
 	r.mu.Lock()
 	shared := r.share(who, e.group)
@@ -349,6 +350,17 @@ func (r *Resolver) newEntry(said *Resolution) (*cachedToken, error) {
 	}
 	e.principal = who
 	return e, nil
+}
+
+// groupOf identifies a list of policies. It hashes their rules as they are, because encoding long rules would cost more than the lookup.
+func groupOf(policies []*Policy) string {
+	h := sha256.New()
+	for _, p := range policies {
+		rest := *p
+		rest.Rules = ""
+		fmt.Fprintf(h, "%x%d:%s", hashOf(rest), len(p.Rules), p.Rules)
+	}
+	return string(h.Sum(nil))
 }
 
 // share gives who the policies and the compiled rules of a group, and reports whether that group is cached. The caller holds r.mu.

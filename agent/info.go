@@ -239,12 +239,11 @@ func (l *Local) ServicesHealth(name string) ([]*HealthInfo, catalog.Status, erro
 	checks, services := l.Checks(), l.state.allServices()
 	var out []*HealthInfo
 	worst := catalog.Passing
+	maps.DeleteFunc(services, func(_ string, e serviceEntry) bool { return e.service.Name != name })
 	for _, id := range slices.Sorted(maps.Keys(services)) {
-		if svc := services[id].service; svc.Name == name {
-			h := health(l.info(svc), checks)
-			worst = worse(worst, h.AggregatedStatus)
-			out = append(out, h)
-		}
+		h := health(l.info(services[id].service), checks)
+		worst = worse(worst, h.AggregatedStatus)
+		out = append(out, h)
 	}
 	if out == nil {
 		return nil, catalog.Critical, fault.Newf(fault.NotFound, "ServiceName %s Not Found", name)
@@ -263,11 +262,15 @@ func worse(a, b catalog.Status) catalog.Status {
 
 func health(info *ServiceInfo, all map[string]*catalog.Check) *HealthInfo {
 	h := &HealthInfo{AggregatedStatus: catalog.Passing, Service: info, Checks: []HealthCheckInfo{}}
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		c := all[id]
-		if c.ServiceID != "" && c.ServiceID != info.ID {
-			continue
+	var own []string
+	for id, c := range all {
+		if c.ServiceID == "" || c.ServiceID == info.ID {
+			own = append(own, id)
 		}
+	}
+	slices.Sort(own)
+	for _, id := range own {
+		c := all[id]
 		status := c.Status
 		if id == catalog.NodeMaintenance || strings.HasPrefix(id, catalog.ServiceMaintenancePrefix) {
 			status = catalog.Maintenance

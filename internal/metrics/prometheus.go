@@ -29,12 +29,15 @@ func (r *Registry) PrometheusText() []byte {
 	}
 	now := time.Now()
 	kinds := map[string]kind{}
+	var name, nameOf string
 	for _, s := range r.visible() {
 		// Gauges go stale without updates, whereas cumulative values stay valid.
 		if s.kind == gauge && (s.expired(now, r.retention) || s.unset()) {
 			continue
 		}
-		name := promName(s.name)
+		if s.name != nameOf { // the series are sorted by name
+			name, nameOf = promName(s.name), s.name
+		}
 		// Prometheus allows one type per name; the first one wins.
 		if k, known := kinds[name]; !known {
 			kinds[name] = s.kind
@@ -90,26 +93,34 @@ func quantile(sorted []float32, q float64) float64 {
 func promLine(b *bytes.Buffer, name, labels string, v float64) {
 	b.WriteString(name)
 	if labels != "" {
-		b.WriteString("{" + labels + "}")
+		b.WriteByte('{')
+		b.WriteString(labels)
+		b.WriteByte('}')
 	}
 	b.WriteByte(' ')
-	b.Write(strconv.AppendFloat(nil, v, 'g', -1, 64))
+	b.Write(strconv.AppendFloat(b.AvailableBuffer(), v, 'g', -1, 64))
 	b.WriteByte('\n')
 }
 
 // promName returns a valid Prometheus name: letters, digits and underscores, not
 // beginning with a digit.
 func promName(name string) string {
-	out := []byte(name)
-	for i, c := range out {
-		if !((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || (c >= '0' && c <= '9')) {
+	var out []byte // most names of labels need no copy
+	for i := range len(name) {
+		if c := name[i]; !((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || (c >= '0' && c <= '9')) {
+			if out == nil {
+				out = []byte(name)
+			}
 			out[i] = '_'
 		}
 	}
-	if len(out) == 0 || (out[0] >= '0' && out[0] <= '9') {
-		return "_" + string(out)
+	if out != nil {
+		name = string(out)
 	}
-	return string(out)
+	if name == "" || (name[0] >= '0' && name[0] <= '9') {
+		return "_" + name
+	}
+	return name
 }
 
 var (
@@ -120,12 +131,13 @@ var (
 func promHelp(s string) string { return helpEscape.Replace(s) }
 
 func promLabels(labels []Label) string {
-	var b strings.Builder
+	b := make([]byte, 0, 256)
 	for i, l := range labels {
 		if i > 0 {
-			b.WriteByte(',')
+			b = append(b, ',')
 		}
-		b.WriteString(promName(l.Name) + `="` + labelEscape.Replace(strings.ToValidUTF8(l.Value, "\uFFFD")) + `"`)
+		b = append(append(b, promName(l.Name)...), `="`...)
+		b = append(append(b, labelEscape.Replace(strings.ToValidUTF8(l.Value, "\uFFFD"))...), '"')
 	}
-	return b.String()
+	return string(b)
 }
