@@ -105,6 +105,18 @@ func (d *Daemon) cacheTokens() readcache.Tokens {
 	}
 }
 
+// pushedNames returns what lets cached reads follow the views. Like cacheTokens, it reads d.guard at call time.
+func (d *Daemon) pushedNames() readcache.Pushed {
+	p := readcache.Pushed{Views: d.views.all, HasRoom: d.views.budget.IsHalfEmpty, Trust: readcache.MaxTrust}
+	if d.settings.ACL.Enabled {
+		p.DNSToken, p.Trust = d.tokens.DNS, min(p.Trust, resolverConfig(d.settings).TTL)
+		p.Rights = func(ctx context.Context, datacenter, secret string) (*acl.Principal, error) {
+			return d.guard.PrincipalIn(ctx, datacenter, secret)
+		}
+	}
+	return p
+}
+
 // dnsTokenChanged restarts all name subscriptions with the new DNS token. It also runs on every
 // reload and when other tokens change; in those cases it must keep the last known answers.
 func (d *Daemon) dnsTokenChanged() {

@@ -90,12 +90,15 @@ type NodesReply struct {
 type ServicesRequest struct {
 	ReadOptions
 	Brief bool `cbor:",omitempty" json:",omitempty"` // the server may leave out the tags
+	// Known is the index of a reply that the caller has. If the result has that index too, the server may leave out the services.
+	Known uint64 `cbor:",omitempty" json:"-"`
 }
 
 // ServicesReply maps each service name to the union of its instances' tags.
 type ServicesReply struct {
 	ReadMeta
 	Services map[string][]string
+	AsKnown  bool `cbor:",omitempty" json:"-"` // Services is left out
 }
 
 // ServiceRequest asks for the instances of one service.
@@ -118,6 +121,8 @@ type ServiceRequest struct {
 type InstancesReply struct {
 	ReadMeta
 	Instances []*catalog.Instance
+	// Applied is set for a cached read. The reply has all changes up to this raft index.
+	Applied uint64 `cbor:",omitempty" json:"-"`
 }
 
 // NodeRequest asks for one node and its services.

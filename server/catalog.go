@@ -177,13 +177,21 @@ func (s *Server) catalogServices(ctx context.Context, in *rpc.ServicesRequest) (
 			out.Services = authz.Services(v, out.Services)
 			return index, nil
 		}
-		index, instances := s.CatalogState().Inventory(ws).Paced(v.Turn.Rows).Instances()
+		hasMeta := func(n *catalog.Node) bool { return backend.HasMeta(n.Meta, in.NodeMeta) }
+		if !v.ReadsCatalog() { // otherwise v.Removed would tell whether a hidden instance has the metadata
+			hasMeta = func(*catalog.Node) bool { return true }
+		}
+		index, instances := s.CatalogState().Inventory(ws).Paced(v.Turn.Rows).InstancesOn(hasMeta)
 		if instances, err = selectInstances(v.Turn, authz.Readable(v, instances, v.Instance), &in.ReadOptions, nil, f); err != nil {
 			return 0, err
 		}
 		out.Services = catalog.TagsByService(instances)
 		return index, nil
 	})
+	if err == nil && out.Index == in.Known && s.Followed == nil {
+		out.Services, out.AsKnown = nil, true
+		return out, nil
+	}
 	if in.Brief {
 		brief := make(map[string][]string, len(out.Services))
 		for name := range out.Services {
@@ -205,6 +213,7 @@ func (s *Server) catalogService(ctx context.Context, in *rpc.ServiceRequest) (*r
 	out := new(rpc.InstancesReply)
 	rows := func(r state.Rows) int { return r.Service(in.Service, in.Connect) }
 	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		out.Applied = s.appliedFor(in)
 		index, instances := s.CatalogState().CatalogService(ws, in.Service, in.Connect)
 		if in.Central {
 			c := centralConfig{s: s, ws: ws, index: index}

@@ -24,6 +24,7 @@ func (s *Server) healthService(ctx context.Context, in *rpc.ServiceRequest) (*rp
 	out := new(rpc.InstancesReply)
 	rows := func(r state.Rows) int { return r.Service(in.Service, in.Connect) }
 	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (uint64, error) {
+		out.Applied = s.appliedFor(in)
 		index, instances := s.CatalogState().ServiceInstances(ws, in.Service, in.Connect)
 		if in.Ingress {
 			instances = nil // ingress gateways are not supported
@@ -38,6 +39,14 @@ func (s *Server) healthService(ctx context.Context, in *rpc.ServiceRequest) (*rp
 		return index, err
 	})
 	return out, err
+}
+
+// appliedFor returns the value for rpc.InstancesReply.Applied. Call it before reading the instances.
+func (s *Server) appliedFor(in *rpc.ServiceRequest) uint64 {
+	if !in.Cached || s.Followed != nil { // each server numbers the changes of a followed Consul by itself
+		return 0
+	}
+	return s.Store.State().Index()
 }
 
 // Choose returns the instances that match a health request, in a new slice. It may wait for a turn.

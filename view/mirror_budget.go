@@ -133,3 +133,10 @@ func (b *Budget) HasRoom() bool {
 	defer b.mu.Unlock()
 	return len(b.bytes) < b.cfg.Names-b.cfg.Names/128 && b.total < b.cfg.Bytes-b.cfg.Bytes/128
 }
+
+// IsHalfEmpty reports whether at least half of each limit is free. Until then, a name that is only nice to have displaces no other.
+func (b *Budget) IsHalfEmpty() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return 2*len(b.subscribed) < b.cfg.Subscriptions && 2*len(b.bytes) < b.cfg.Names && 2*b.total < b.cfg.Bytes
+}

@@ -45,7 +45,7 @@ func (s *queryServers) Call(ctx context.Context, _ string, _, out any) error {
 func TestCachedQueryFollowsConfirmedDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := new(queryServers)
-		c, err := NewReplies(s, "dc1", Tokens{}, nil, maxBytes)
+		c, err := NewReplies(s, "dc1", Tokens{}, Pushed{}, nil, maxBytes)
 		if err != nil {
 			t.Fatal(err)
 		}

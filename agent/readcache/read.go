@@ -21,16 +21,22 @@ type read[Req, Resp any] struct {
 	request Req
 	key     key
 	token   string
-	target  string // the datacenter that is asked
+	target  string   // the datacenter that is asked
+	seen    sighting // of the request's service, when the read began
 }
 
 // answer returns the servers' reply, or else their last one. If after is not 0, the read is a blocking query.
 func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
+	if in, ok := any(&r.request).(*rpc.ServiceRequest); ok {
+		r.seen = r.pushed.look(ctx, r.target, in)
+	}
 	var reply *Resp
 	var err error
 	switch last, _ := r.usable(ctx); {
 	case last == nil:
 		reply, err = r.fetch(ctx, after, wait)
+	case last.index > after && r.seen.confirms(last) && r.trusts(ctx, last):
+		return r.repeatCurrent(ctx, last)
 	case after > 0 && last.index <= after:
 		reply, err = r.block(ctx, after, wait)
 	default:
@@ -43,12 +49,16 @@ func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Du
 	if last == nil {
 		return nil, cmp.Or(denial, err)
 	}
-	if account, size := memory.AccountOf(ctx), decodedBytes*len(last.reply); len(last.reply) >= memory.Small && !account.Afford(size) {
-		if err := account.Await(ctx, size, len(last.reply)); err != nil {
-			return nil, err
-		}
+	return r.repeat(ctx, last, after)
+}
+
+// trusts reports whether a server's decision about the token of a reply still holds.
+func (r *read[Req, Resp]) trusts(ctx context.Context, last *entry) bool {
+	if r.clock.Since(last.asked) >= r.pushed.Trust {
+		return false
 	}
-	return cpu.Compute(ctx, len(last.reply)*cpu.Decoding, func() (*Resp, error) { return r.repeat(last, after) })
+	now, err := r.tokens.current(ctx, r.token)
+	return err == nil && now == last.rights
 }
 
 // usable returns the last reply if the token may still see it, and otherwise nil. The error says why a token may see nothing.
@@ -78,6 +88,7 @@ func (r *read[Req, Resp]) fetch(ctx context.Context, after uint64, wait time.Dur
 	req := r.request
 	opts := rpc.ReadOf(&req)
 	opts.MinIndex, opts.MaxWait = after, wait
+	asked, known := r.clock.Now(), r.offerKnown(ctx, &req)
 	reply, flight := new(Resp), r.flights.begin(r.method.Name)
 	defer r.flights.end(flight)
 	err := r.forward(ctx, r.method.Name, &req, reply)
@@ -88,16 +99,49 @@ func (r *read[Req, Resp]) fetch(ctx context.Context, after uint64, wait time.Dur
 		return nil, err
 	}
 	r.heardFrom(r.target)
-	if err := r.keep(ctx, reply, flight); err != nil {
+	if list, ok := any(reply).(*rpc.ServicesReply); ok && list.AsKnown && known != nil {
+		return r.renew(ctx, known, &list.ReadMeta)
+	}
+	if err := r.keep(ctx, reply, asked, flight); err != nil {
 		r.last.drop(r.key) // the read has succeeded all the same, but an older reply must not follow this one
 	}
 	return reply, nil
 }
 
+// offerKnown tells the server of the list of services that the agent has, which no view can confirm. It returns that entry, or nil.
+func (r *read[Req, Resp]) offerKnown(ctx context.Context, req *Req) *entry {
+	in, ok := any(req).(*rpc.ServicesRequest)
+	if !ok || in.MinIndex > 0 {
+		return nil
+	}
+	last := r.last.get(r.key)
+	if last == nil || !r.trusts(ctx, last) {
+		return nil
+	}
+	in.Known = last.index
+	return last
+}
+
+// renew returns a reply that a server has just confirmed with meta.
+func (r *read[Req, Resp]) renew(ctx context.Context, last *entry, meta *rpc.ReadMeta) (*Resp, error) {
+	renewed := *last
+	renewed.confirmed = r.clock.Now().Add(-meta.LastContact)
+	r.last.replace(last, &renewed)
+	reply, err := r.recall(ctx, last)
+	if err == nil {
+		*rpc.MetaOf(reply) = *meta
+	}
+	return reply, err
+}
+
 // keep stores a reply as the last one.
-func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp, f *flight) (err error) {
+func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp, asked time.Time, f *flight) (err error) {
 	meta := rpc.MetaOf(reply)
 	e := &entry{key: r.key, owner: ownerOf(r.token), target: r.target, index: meta.Index, confirmed: r.clock.Now().Add(-meta.LastContact)}
+	e.asked, e.source = asked, r.seen.source
+	if instances, ok := any(reply).(*rpc.InstancesReply); ok {
+		e.applied = instances.Applied
+	}
 	if e.rights, err = r.tokens.current(ctx, r.token); err != nil {
 		return err
 	}
@@ -106,6 +150,7 @@ func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp, f *flight) (err
 	}
 	result, isQuery := any(reply).(*rpc.QueryExecuteReply)
 	if !isQuery {
+		r.decoded.Put(&e.reply[0], new(*reply))
 		r.last.put(e)
 		return nil
 	}
@@ -156,14 +201,51 @@ func (r *read[Req, Resp]) block(ctx context.Context, after uint64, wait time.Dur
 	}
 }
 
-// repeat returns a copy of the last reply, with its age.
-func (r *read[Req, Resp]) repeat(last *entry, after uint64) (*Resp, error) {
-	reply := new(Resp)
-	if err := r.codec.Decode(last.reply, reply); err != nil {
+// repeat returns the last reply while no server answers, with its age.
+func (r *read[Req, Resp]) repeat(ctx context.Context, last *entry, after uint64) (*Resp, error) {
+	reply, err := r.recall(ctx, last)
+	if err != nil {
 		return nil, err
 	}
 	meta, age := rpc.MetaOf(reply), r.clock.Since(last.confirmed)
 	meta.FromMemory, meta.Age, meta.LastContact, meta.KnownLeader = true, age, age, false
 	meta.NotModified = after > 0 && meta.Index <= after
 	return reply, nil
+}
+
+// repeatCurrent returns the last reply, which the views have confirmed.
+func (r *read[Req, Resp]) repeatCurrent(ctx context.Context, last *entry) (*Resp, error) {
+	renewed := *last
+	if renewed.confirmed = r.clock.Now().Add(-r.seen.age); renewed.confirmed.Sub(last.confirmed) > time.Second { // Age has whole seconds
+		r.last.replace(last, &renewed)
+	}
+	reply, err := r.recall(ctx, last)
+	if err != nil {
+		return nil, err
+	}
+	meta := rpc.MetaOf(reply)
+	meta.FromMemory, meta.Age, meta.LastContact, meta.KnownLeader, meta.NotModified = true, r.seen.age, 0, true, false
+	return reply, nil
+}
+
+// recall returns a copy of a kept reply. It may share its records with other copies.
+func (r *read[Req, Resp]) recall(ctx context.Context, last *entry) (*Resp, error) {
+	if account, size := memory.AccountOf(ctx), decodedBytes*len(last.reply); len(last.reply) >= memory.Small && !account.Afford(size) {
+		if err := account.Await(ctx, size, len(last.reply)); err != nil {
+			return nil, err
+		}
+	}
+	if known, ok := r.decoded.Get(&last.reply[0]); ok {
+		return new(*known.(*Resp)), nil
+	}
+	return cpu.Compute(ctx, len(last.reply)*cpu.Decoding, func() (*Resp, error) {
+		reply := new(Resp)
+		if err := r.codec.Decode(last.reply, reply); err != nil {
+			return nil, err
+		}
+		if last.renew == nil {
+			r.decoded.Put(&last.reply[0], new(*reply))
+		}
+		return reply, nil
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
+	"consul.internal/internal/memo"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 )
@@ -25,8 +26,8 @@ const (
 	maxRefreshes = 256
 )
 
-// Replies sends cached reads to the servers, and repeats the last reply to the same request and token while no server answers. It
-// covers the operations that Consul caches. It is safe for concurrent use.
+// Replies sends cached reads to the servers, and repeats the last reply to the same request and token while no server answers, or
+// while Pushed confirms it. It covers the operations that Consul caches. It is safe for concurrent use.
 //
 // A call without servers can take many seconds to fail, so a read that has a last reply waits only for the time of patience. But
 // the servers may just be slow, and then the reply must not freeze. The read is therefore repeated in the background, without that
@@ -36,9 +37,12 @@ type Replies struct {
 	next       rpc.Caller
 	datacenter string
 	tokens     Tokens
+	pushed     Pushed
 	clock      boottime.Clock
 	codec      *codec.Codec
 	last       store
+	// decoded has recent replies other than those of queries. Their readers share the records, and so the HTTP API's encoding.
+	decoded memo.Table[*byte, any]
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -52,13 +56,14 @@ type Replies struct {
 }
 
 // NewReplies returns the Replies of an agent in the given datacenter. It keeps up to maxBytes of replies. The caller must close it.
-func NewReplies(next rpc.Caller, datacenter string, tokens Tokens, clock boottime.Clock, maxBytes int) (*Replies, error) {
+func NewReplies(next rpc.Caller, datacenter string, tokens Tokens, pushed Pushed, clock boottime.Clock,
+	maxBytes int) (*Replies, error) {
 	with, err := codec.New()
 	if err != nil {
 		return nil, err
 	}
 	c := &Replies{
-		next: next, datacenter: datacenter, tokens: tokens, clock: clock, codec: with,
+		next: next, datacenter: datacenter, tokens: tokens, pushed: pushed, clock: clock, codec: with,
 		last:       store{maxBytes: maxBytes, entries: map[key]stored{}, owned: map[owner]*shelf{}},
 		refreshing: map[key]bool{}, silent: map[string]bool{},
 	}

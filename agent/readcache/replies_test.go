@@ -46,7 +46,7 @@ func (s *servers) Call(ctx context.Context, _ string, _, out any) error {
 func withReplies(t *testing.T, test func(s *servers, c *Replies, read func(rpc.ReadOptions) (rpc.ReadMeta, error))) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &servers{index: 1}
-		c, err := NewReplies(s, "dc1", Tokens{}, nil, maxBytes)
+		c, err := NewReplies(s, "dc1", Tokens{}, Pushed{}, nil, maxBytes)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -35,6 +35,10 @@ type entry struct {
 	index     uint64
 	confirmed time.Time // when the reply was current
 	rights    rights    // of the token at that time
+	asked     time.Time // when a server was last asked for the whole reply
+	// source has pushed the service at that time, and applied is rpc.InstancesReply.Applied.
+	source  source
+	applied uint64
 	// renew repeats the request. It is set only for a prepared query.
 	renew func(context.Context)
 }
@@ -104,6 +108,16 @@ func (s *store) put(e *entry) {
 			from = own
 		}
 		s.remove(from.lru.Back().Value.(*entry).key)
+	}
+}
+
+// replace puts an entry with the same reply in the place of old, if the store still has that.
+func (s *store) replace(old, now *entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entries[old.key]; e.entry == old {
+		e.entry, e.inAll.Value, e.inOwn.Value = now, now, now
+		s.entries[old.key] = e
 	}
 }
 

@@ -40,7 +40,7 @@ func repliesWithRules(t *testing.T, s *webServers, rules *string) *Replies {
 		}
 		return &acl.Principal{Authorizer: acl.NewAuthorizer(parsed, acl.Options{}), Rules: *rules}, nil
 	}
-	c, err := NewReplies(s, "dc1", Tokens{Principal: resolve, Offline: resolve}, nil, maxBytes)
+	c, err := NewReplies(s, "dc1", Tokens{Principal: resolve, Offline: resolve}, Pushed{}, nil, maxBytes)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,8 +65,7 @@ func (r *View) confirm(ctx context.Context, in rpc.ServiceRequest, out *rpc.Inst
 // canAnswer reports whether the request can be served from the view.
 func (r *View) canAnswer(in *rpc.ServiceRequest) bool {
 	local := in.Datacenter == "" || in.Datacenter == r.Datacenter
-	plain := !in.Connect && !in.Ingress && !in.Central && in.Near == ""
-	if !in.Cached || !local || !plain || !view.ServiceSubject(in.Service).Valid() {
+	if !in.Cached || !local || !isPlain(in) {
 		return false
 	}
 	return r.Token == nil || in.Token == r.Token()

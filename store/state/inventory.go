@@ -72,10 +72,20 @@ func (r Inventory) of(n *catalog.Node) *catalog.Inventory {
 
 // Instances returns all instances of all services, without checks, sorted by node and service ID.
 func (r Inventory) Instances() (uint64, []*catalog.Instance) {
+	return r.InstancesOn(func(*catalog.Node) bool { return true })
+}
+
+// InstancesOn is like Instances, for the nodes that match.
+func (r Inventory) InstancesOn(matches func(*catalog.Node) bool) (uint64, []*catalog.Instance) {
 	out := []*catalog.Instance{}
-	for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, "") {
-		out = append(out, bareInstance(r.tx, row))
-		if r.pacer.ends(1) {
+	for n := range withPrefix[*catalog.Node](r.tx, tableNodes, primary, "") {
+		before := len(out)
+		if matches(n) {
+			for row := range withPrefix[*serviceRow](r.tx, tableServices, primary, nodeKey(n.Name)) {
+				out = append(out, &catalog.Instance{Node: n, Service: row.Service, HealthySince: row.HealthySince})
+			}
+		}
+		if r.pacer.ends(1 + len(out) - before) {
 			break
 		}
 	}

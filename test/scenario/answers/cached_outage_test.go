@@ -3,6 +3,7 @@ package answers_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"consul.internal/internal/fault"
 	"consul.internal/model/query"
 	"consul.internal/rpc"
+	"consul.internal/steer"
 	"consul.internal/test/lab"
 )
 
@@ -65,7 +67,8 @@ func TestCachedReadsOutliveServers(t *testing.T) {
 			for _, key := range []string{"1s1", "1c1", "1c2"} {
 				for _, token := range []string{own.SecretID, deleted.SecretID, lab.RootToken} {
 					n, meta, err := read(s, key, readAs(token))
-					if err != nil || (route != "health/missing" && meta.FromMemory != (key == "1s1")) {
+					mayBePushed := strings.HasPrefix(route, "health/") && token == lab.RootToken // the other tokens have subscribed
+					if err != nil || (!mayBePushed && meta.FromMemory != (key == "1s1")) {
 						t.Errorf("the first read of %s at %s: from memory %v, %v", route, key, meta.FromMemory, err)
 					}
 					want[route] = n
@@ -110,20 +113,21 @@ func TestCachedReadsOfLostDatacenter(t *testing.T) {
 	lab.WithSites(t, "1s1 1c1 2s1", nil, func(s *lab.Sites) {
 		s.Place("2s1", "web", "10.2.0.1")
 		read, remote := cachedRoutes()["health/service"], rpc.ReadOptions{Target: rpc.Target{Datacenter: "dc2"}}
-		reads := func(fromMemory bool) lab.Look {
+		reads := func(connected bool) lab.Look {
 			return s.Each("1s1 1c1", func(n *lab.Node) error {
-				if count, meta, err := read(s, n.Key, remote); err != nil || count != 1 || meta.FromMemory != fromMemory {
-					return fmt.Errorf("%d instances, from memory %t, %v; want 1, from memory %t", count, meta.FromMemory, err, fromMemory)
+				if count, meta, err := read(s, n.Key, remote); err != nil || count != 1 || meta.KnownLeader != connected || !(connected || meta.FromMemory) {
+					return fmt.Errorf("%d instances, %+v, %v; want 1, and a known leader only if connected is %t", count, meta, err, connected)
 				}
 				return nil
 			})
 		}
-		s.Now("connected", reads(false))
+		s.Now("connected", reads(true))
 		s.Sever("1", "2")
-		s.Now("just cut off", reads(true))
+		time.Sleep(steer.StaleAfter) // until then, the views confirm the reply
+		s.Now("just cut off", reads(false))
 		time.Sleep(2 * longOutage)
-		s.Now("cut off", reads(true))
+		s.Now("cut off", reads(false))
 		s.Mend("1", "2")
-		s.Eventually(2*time.Minute, "connected again", reads(false))
+		s.Eventually(2*time.Minute, "connected again", reads(true))
 	})
 }

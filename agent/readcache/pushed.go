@@ -1,0 +1,87 @@
+package readcache
+
+import (
+	"context"
+	"time"
+
+	"consul.internal/acl"
+	"consul.internal/rpc"
+	"consul.internal/view"
+)
+
+// MaxTrust is the longest time for which a reply is repeated while the servers answer.
+const MaxTrust = 30 * time.Second
+
+// Pushed tells from the names that the servers push for DNS whether a service has changed. Until it does, Replies repeats the last reply
+// about it without a call. That reply is a server's own, so it has the check definitions that the views lack, and it is filtered for its
+// token. The zero value confirms nothing.
+type Pushed struct {
+	Views Views
+	// HasRoom reports whether a further name would displace none that DNS uses.
+	HasRoom func() bool
+	// Rights returns the rights of a token in a datacenter. It and DNSToken are nil if ACLs are disabled.
+	Rights   func(ctx context.Context, datacenter, secret string) (*acl.Principal, error)
+	DNSToken func() string
+	// Trust is how long a server's decision about a token holds. It bounds what an agent cannot see, such as a block in a remote datacenter.
+	Trust time.Duration
+}
+
+// Views is the part of datacenters.Views that Pushed uses.
+type Views interface {
+	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+}
+
+// source identifies the session and the cluster that keep a name current. Only indexes of one source can be compared.
+type source struct {
+	session uint64
+	cluster string
+}
+
+// sighting is what the views say about a service. The zero value means nothing.
+type sighting struct {
+	source
+	changed uint64 // the index of its last change; 0 if the views do not have it, or it is stale
+	age     time.Duration
+}
+
+// look subscribes to the service of a request if its reply depends on nothing else. It does not wait for the name.
+func (p *Pushed) look(ctx context.Context, datacenter string, in *rpc.ServiceRequest) sighting {
+	if p.Views == nil || !isPlain(in) || !p.HasRoom() || !p.mayFollow(ctx, datacenter, in) {
+		return sighting{}
+	}
+	svc, st, err := p.Views.Service(view.NoWait(), datacenter, in.Service)
+	s := sighting{source: source{st.Session, st.Cluster}, age: st.Age}
+	if err == nil && svc != nil && !st.Stale && st.Session != 0 {
+		s.changed = svc.Index
+	}
+	return s
+}
+
+// mayFollow reports whether the request's token may read the service, and the views get all changes of it.
+func (p *Pushed) mayFollow(ctx context.Context, datacenter string, in *rpc.ServiceRequest) bool {
+	if p.Rights == nil {
+		return true
+	}
+	reader := func(secret string) *acl.Authorizer {
+		who, err := p.Rights(acl.NoWait(ctx), datacenter, secret)
+		if err != nil || acl.Assumed(who.Rules) || !who.Authorizer.Allowed(acl.Service, in.Service, acl.Read) {
+			return nil
+		}
+		return who.Authorizer
+	}
+	if reader(in.Token) == nil {
+		return false
+	}
+	dns := reader(p.DNSToken())
+	return dns != nil && dns.Under(acl.Node, "", acl.Read)
+}
+
+// confirms reports whether e has the last change of its service.
+func (s sighting) confirms(e *entry) bool {
+	return s.changed != 0 && s.source == e.source && e.applied >= s.changed
+}
+
+// isPlain reports whether the reply to a request depends only on the instances of its service.
+func isPlain(in *rpc.ServiceRequest) bool {
+	return !in.Connect && !in.Ingress && !in.Central && in.Near == "" && view.ServiceSubject(in.Service).Valid()
+}
