@@ -79,6 +79,7 @@ const (
 	waitStream
 	lookupStream
 	loginStream
+	cachedStream
 )
 
 // generator returns the nth generator of a workload. It draws nothing from w.random, so that a new workload leaves the draws of saved

@@ -32,6 +32,7 @@ const (
 	G21         Promise = "G21"         // a large reply is whole or fails, and gives its memory back
 	R7          Promise = "R7"          // a confirmed drain has arrived
 	Lookups     Promise = "lookups"     // a report omits no lookup at a present member, unless it names a gap for it
+	Cached      Promise = "cached"      // a reply from memory is as recent as its Age says
 	Logins      Promise = "logins"      // a login at a provider gives one token, which has a name and an end
 	Stillness   Promise = "stillness"   // no server refuses, stops or gives way without a second history or a peers.json
 	Leftovers   Promise = "leftovers"   // no session outlives its TTL, and no subscription its agent

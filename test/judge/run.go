@@ -140,6 +140,9 @@ func (w *world) run() {
 	if w.layout.Surveyed {
 		w.startLookups(plain, &users)
 	}
+	if w.layout.Cached {
+		w.startCachedReaders(plain, &users)
+	}
 	if w.layout.SignOn {
 		w.startLogins(plain, &users)
 	}
