@@ -105,14 +105,11 @@ func (d *Daemon) cacheTokens() readcache.Tokens {
 	}
 }
 
-// pushedNames returns what lets cached reads follow the views. Like cacheTokens, it reads d.guard at call time.
+// pushedNames returns what lets cached reads follow the views.
 func (d *Daemon) pushedNames() readcache.Pushed {
 	p := readcache.Pushed{Views: d.views.all, HasRoom: d.views.budget.IsHalfEmpty, Trust: readcache.MaxTrust}
 	if d.settings.ACL.Enabled {
 		p.DNSToken, p.Trust = d.tokens.DNS, min(p.Trust, resolverConfig(d.settings).TTL)
-		p.Rights = func(ctx context.Context, datacenter, secret string) (*acl.Principal, error) {
-			return d.guard.PrincipalIn(ctx, datacenter, secret)
-		}
 	}
 	return p
 }

@@ -90,15 +90,17 @@ type NodesReply struct {
 type ServicesRequest struct {
 	ReadOptions
 	Brief bool `cbor:",omitempty" json:",omitempty"` // the server may leave out the tags
-	// Known is the index of a reply that the caller has. If the result has that index too, the server may leave out the services.
-	Known uint64 `cbor:",omitempty" json:"-"`
+	// Known is the Version of a reply that the caller has. If the result has it too, the server leaves out the services.
+	Known string `cbor:",omitempty" json:"-"`
 }
 
 // ServicesReply maps each service name to the union of its instances' tags.
 type ServicesReply struct {
 	ReadMeta
 	Services map[string][]string
-	AsKnown  bool `cbor:",omitempty" json:"-"` // Services is left out
+	// Version is set for a cached read. Replies to the same request with equal versions have equal services.
+	Version string `cbor:",omitempty" json:"-"`
+	AsKnown bool   `cbor:",omitempty" json:"-"` // Services is left out
 }
 
 // ServiceRequest asks for the instances of one service.

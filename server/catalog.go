@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -171,7 +172,9 @@ func (s *Server) catalogServices(ctx context.Context, in *rpc.ServicesRequest) (
 	if in.Filter == "" && len(in.NodeMeta) == 0 && !s.Config.ACL.Enabled { // a token may need the long way below
 		rows = state.Rows.Names
 	}
+	var rights string
 	err = s.Scan(ctx, &in.ReadOptions, &out.ReadMeta, rows, func(ws memdb.WatchSet, v *authz.Filter) (index uint64, err error) {
+		rights = fmt.Sprint(v.Rules, v.DefaultAllow())
 		if in.Filter == "" && len(in.NodeMeta) == 0 && v.Under(acl.Node, "", acl.Read) {
 			index, out.Services = s.CatalogState().Services(ws)
 			out.Services = authz.Services(v, out.Services)
@@ -188,9 +191,11 @@ func (s *Server) catalogServices(ctx context.Context, in *rpc.ServicesRequest) (
 		out.Services = catalog.TagsByService(instances)
 		return index, nil
 	})
-	if err == nil && out.Index == in.Known && s.Followed == nil {
-		out.Services, out.AsKnown = nil, true
-		return out, nil
+	if err == nil && in.Cached && s.Followed == nil { // each server numbers the changes of a followed Consul by itself
+		if out.Version = fmt.Sprintf("%s %d %s", s.Store.State().Cluster().ID, out.Index, rights); out.Version == in.Known {
+			out.Services, out.AsKnown = nil, true
+			return out, nil
+		}
 	}
 	if in.Brief {
 		brief := make(map[string][]string, len(out.Services))

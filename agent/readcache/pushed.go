@@ -17,12 +17,11 @@ const MaxTrust = 30 * time.Second
 // token. The zero value confirms nothing.
 type Pushed struct {
 	Views Views
-	// HasRoom reports whether a further name would displace none that DNS uses.
+	// HasRoom reports whether a further name would displace none that DNS uses. Without room, the names that are followed fall idle.
 	HasRoom func() bool
-	// Rights returns the rights of a token in a datacenter. It and DNSToken are nil if ACLs are disabled.
-	Rights   func(ctx context.Context, datacenter, secret string) (*acl.Principal, error)
+	// DNSToken returns the token of the views. It is nil if ACLs are disabled.
 	DNSToken func() string
-	// Trust is how long a server's decision about a token holds. It bounds what an agent cannot see, such as a block in a remote datacenter.
+	// Trust is how long a server's decision about a token holds.
 	Trust time.Duration
 }
 
@@ -44,9 +43,10 @@ type sighting struct {
 	age     time.Duration
 }
 
-// look subscribes to the service of a request if its reply depends on nothing else. It does not wait for the name.
-func (p *Pushed) look(ctx context.Context, datacenter string, in *rpc.ServiceRequest) sighting {
-	if p.Views == nil || !isPlain(in) || !p.HasRoom() || !p.mayFollow(ctx, datacenter, in) {
+// look subscribes to the service of a request if its reply depends on nothing else. It waits neither for the name nor for a token.
+func (c *Replies) look(ctx context.Context, datacenter string, in *rpc.ServiceRequest) sighting {
+	p := &c.pushed
+	if p.Views == nil || !isPlain(in) || !p.HasRoom() || !c.mayFollow(ctx, datacenter, in) {
 		return sighting{}
 	}
 	svc, st, err := p.Views.Service(view.NoWait(), datacenter, in.Service)
@@ -58,27 +58,29 @@ func (p *Pushed) look(ctx context.Context, datacenter string, in *rpc.ServiceReq
 }
 
 // mayFollow reports whether the request's token may read the service, and the views get all changes of it.
-func (p *Pushed) mayFollow(ctx context.Context, datacenter string, in *rpc.ServiceRequest) bool {
-	if p.Rights == nil {
+func (c *Replies) mayFollow(ctx context.Context, datacenter string, in *rpc.ServiceRequest) bool {
+	if c.tokens.Principal == nil {
 		return true
 	}
+	if datacenter != c.datacenter { // only its servers know which tokens it has blocked
+		return false
+	}
+	now, cancel := context.WithCancel(acl.NoWait(ctx))
+	cancel() // a token that is not cached is fetched for the next read
 	reader := func(secret string) *acl.Authorizer {
-		who, err := p.Rights(acl.NoWait(ctx), datacenter, secret)
+		who, err := c.tokens.Principal(now, secret)
 		if err != nil || acl.Assumed(who.Rules) || !who.Authorizer.Allowed(acl.Service, in.Service, acl.Read) {
 			return nil
 		}
 		return who.Authorizer
 	}
-	if reader(in.Token) == nil {
-		return false
-	}
-	dns := reader(p.DNSToken())
-	return dns != nil && dns.Under(acl.Node, "", acl.Read)
+	own, dns := reader(in.Token), reader(c.pushed.DNSToken())
+	return own != nil && dns != nil && dns.Under(acl.Node, "", acl.Read)
 }
 
-// confirms reports whether e has the last change of its service.
+// confirms reports whether e has the last change of its service, and no later one. The views never see a change that is undone at once.
 func (s sighting) confirms(e *entry) bool {
-	return s.changed != 0 && s.source == e.source && e.applied >= s.changed
+	return s.changed != 0 && s.source == e.source && e.index <= s.changed && s.changed <= e.applied
 }
 
 // isPlain reports whether the reply to a request depends only on the instances of its service.

@@ -28,7 +28,7 @@ type read[Req, Resp any] struct {
 // answer returns the servers' reply, or else their last one. If after is not 0, the read is a blocking query.
 func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
 	if in, ok := any(&r.request).(*rpc.ServiceRequest); ok {
-		r.seen = r.pushed.look(ctx, r.target, in)
+		r.seen = r.look(ctx, r.target, in)
 	}
 	var reply *Resp
 	var err error
@@ -88,7 +88,7 @@ func (r *read[Req, Resp]) fetch(ctx context.Context, after uint64, wait time.Dur
 	req := r.request
 	opts := rpc.ReadOf(&req)
 	opts.MinIndex, opts.MaxWait = after, wait
-	asked, known := r.clock.Now(), r.offerKnown(ctx, &req)
+	asked, known := r.clock.Now(), r.offerKnown(&req)
 	reply, flight := new(Resp), r.flights.begin(r.method.Name)
 	defer r.flights.end(flight)
 	err := r.forward(ctx, r.method.Name, &req, reply)
@@ -109,16 +109,15 @@ func (r *read[Req, Resp]) fetch(ctx context.Context, after uint64, wait time.Dur
 }
 
 // offerKnown tells the server of the list of services that the agent has, which no view can confirm. It returns that entry, or nil.
-func (r *read[Req, Resp]) offerKnown(ctx context.Context, req *Req) *entry {
+func (r *read[Req, Resp]) offerKnown(req *Req) *entry {
 	in, ok := any(req).(*rpc.ServicesRequest)
 	if !ok || in.MinIndex > 0 {
 		return nil
 	}
 	last := r.last.get(r.key)
-	if last == nil || !r.trusts(ctx, last) {
-		return nil
+	if last != nil {
+		in.Known = last.version
 	}
-	in.Known = last.index
 	return last
 }
 
@@ -139,8 +138,11 @@ func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp, asked time.Time
 	meta := rpc.MetaOf(reply)
 	e := &entry{key: r.key, owner: ownerOf(r.token), target: r.target, index: meta.Index, confirmed: r.clock.Now().Add(-meta.LastContact)}
 	e.asked, e.source = asked, r.seen.source
-	if instances, ok := any(reply).(*rpc.InstancesReply); ok {
-		e.applied = instances.Applied
+	switch reply := any(reply).(type) {
+	case *rpc.InstancesReply:
+		e.applied = reply.Applied
+	case *rpc.ServicesReply:
+		e.version = reply.Version
 	}
 	if e.rights, err = r.tokens.current(ctx, r.token); err != nil {
 		return err

@@ -39,6 +39,7 @@ type entry struct {
 	// source has pushed the service at that time, and applied is rpc.InstancesReply.Applied.
 	source  source
 	applied uint64
+	version string // rpc.ServicesReply.Version
 	// renew repeats the request. It is set only for a prepared query.
 	renew func(context.Context)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"consul.internal/acl"
@@ -103,10 +104,29 @@ func (r *View) health(ctx context.Context, in *rpc.ServiceRequest, out *rpc.Inst
 		return err // report an invalid filter even if there is nothing to filter
 	}
 	out.Index, out.FromMemory = max(st.Index, 1), unknown == nil || st.Stale
+	if svc != nil && !st.Stale && slices.ContainsFunc(svc.Instances, mayLackDefinition) {
+		r.complete(ctx, *in, svc.Index, out)
+	}
 	out.KnownLeader, out.Consistency = !st.Stale, in.Consistency
 	out.NotModified = in.MinIndex > 0 && out.Index <= in.MinIndex && errors.Is(waiting.Err(), context.DeadlineExceeded)
 	if st.Stale {
 		out.Age, out.LastContact = st.Age, st.Age
 	}
 	return nil
+}
+
+// mayLackDefinition reports whether an instance has an external check, whose definition the views do not get.
+func mayLackDefinition(i *catalog.Instance) bool {
+	hasAgent := slices.ContainsFunc(i.Checks, func(c *catalog.Check) bool { return c.CheckID == catalog.SerfHealth })
+	return !hasAgent && slices.ContainsFunc(i.Checks, func(c *catalog.Check) bool { return c.Type != "" })
+}
+
+// complete replaces the instances with those of a server, if one answers soon and has the change at an index.
+func (r *View) complete(ctx context.Context, in rpc.ServiceRequest, changed uint64, out *rpc.InstancesReply) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	in.MinIndex = 0 // a blocking query has waited already
+	if whole, err := rpc.Call(ctx, r.Next, rpc.HealthService, &in); err == nil && whole.Applied >= changed {
+		out.Instances, out.Filtered, out.FromMemory = whole.Instances, whole.Filtered, whole.FromMemory
+	}
 }

@@ -1,10 +1,12 @@
 package answers_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,6 +67,12 @@ func (c *cachedTrial) compare(key, dc, path, secret string) {
 	header := http.Header{"X-Consul-Token": {secret}}
 	want := c.Nodes[dc+"s1"].Do("GET "+path, header)
 	got := c.Nodes[key].Do("GET "+path+"&cached&dc=dc"+dc, header)
+	index := func(r lab.Reply) int {
+		return harness.Good(strconv.Atoi(cmp.Or(r.Header.Get("X-Consul-Index"), "0")))(c.T)
+	}
+	if secret == "" && index(got) > index(want) { // the views report how far they have come
+		got.Header["X-Consul-Index"] = want.Header["X-Consul-Index"]
+	}
 	describe := func(r lab.Reply) string {
 		if r.Status != http.StatusOK {
 			return fmt.Sprint(r.Status)
@@ -82,23 +90,31 @@ func (c *cachedTrial) compare(key, dc, path, secret string) {
 	}
 }
 
+// TestCachedReadsEqualPlainOnes uses ACLs with the even seeds.
 func TestCachedReadsEqualPlainOnes(t *testing.T) {
-	hcl := func(string) string {
-		return lab.Denying(lab.RootToken, true) + fmt.Sprintf("\nacl { token_ttl = %q }", tokenTTL)
-	}
 	paths := []string{
 		"/v1/health/service/web?", "/v1/health/service/web?passing", "/v1/health/service/db?tag=x", "/v1/catalog/service/web?",
 		"/v1/catalog/service/db?node-meta=rack:a", "/v1/catalog/services?", "/v1/catalog/services?node-meta=rack:b",
 	}
-	for seed := range harness.Size[uint64](1, 10) {
+	for seed := range harness.Size[uint64](2, 10) {
+		guarded := seed%2 == 0
+		hcl := func(string) string {
+			if !guarded {
+				return ""
+			}
+			return lab.Denying(lab.RootToken, true) + fmt.Sprintf("\nacl { token_ttl = %q }", tokenTTL)
+		}
 		lab.WithSites(t, "1s1 1c1 2s1", hcl, func(s *lab.Sites) {
 			c := &cachedTrial{Sites: s, random: rand.New(rand.NewPCG(seed, 0))}
-			for i := range 3 {
+			for i := 0; guarded && i < 3; i++ {
 				c.tokens = append(c.tokens, s.TokenWith("1s1", acl.Policy{Name: fmt.Sprint("p", i), Rules: c.rules()}))
 				s.WantToken("2s1", c.tokens[i], true)
 			}
+			if !guarded {
+				c.tokens = []*acl.Token{{}}
+			}
 			for step := range 60 {
-				if c.changeCatalog(); step%12 == 11 {
+				if c.changeCatalog(); guarded && step%12 == 11 {
 					c.changeRights()
 				}
 				time.Sleep(100 * time.Millisecond) // the change is pushed
@@ -135,7 +151,7 @@ func TestCachedReadsSpareServers(t *testing.T) {
 			return all
 		}
 		for path, want := range map[string]string{
-			"/v1/health/service/web?": "HIT", "/v1/catalog/service/web?": "HIT", "/v1/health/service/web?dc=dc2": "HIT",
+			"/v1/health/service/web?": "HIT", "/v1/catalog/service/web?": "HIT", "/v1/health/service/web?dc=dc2": "MISS",
 			"/v1/health/service/web?near=_agent": "MISS", "/v1/health/service/db?": "MISS", "/v1/catalog/services?": "MISS",
 		} {
 			if got := statuses(path, 5); !slices.Equal(got[3:], []string{want, want}) {
@@ -146,6 +162,39 @@ func TestCachedReadsSpareServers(t *testing.T) {
 		time.Sleep(100 * time.Millisecond) // the change is pushed
 		if got := statuses("/v1/catalog/service/web?", 2); !slices.Equal(got, []string{"MISS", "HIT"}) {
 			t.Errorf("after a change, the reads give %v, want one call", got)
+		}
+	})
+}
+
+// TestCachedListFollowsRightsAtOnce checks that a server's confirmation of the list of services covers the token's rules.
+func TestCachedListFollowsRightsAtOnce(t *testing.T) {
+	lab.WithSites(t, "1s1 1c1", func(string) string { return lab.Denying(lab.RootToken, true) }, func(s *lab.Sites) {
+		const nodes = ` node_prefix "" { policy = "read" }`
+		c, token := &cachedTrial{Sites: s}, s.TokenWith("1s1", acl.Policy{Name: "p", Rules: `service "web" { policy = "read" }` + nodes})
+		s.Place("1s1", "web", "10.1.0.1")
+		for range 2 {
+			c.compare("1c1", "1", "/v1/catalog/services?", token.SecretID)
+		}
+		c.send("1s1", fmt.Sprintf(`PUT /v1/acl/policy/%s {"Name":"p","Rules":%q}`, token.Policies[0].ID, nodes))
+		c.compare("1c1", "1", "/v1/catalog/services?", token.SecretID)
+	})
+}
+
+// TestCachedReadAwaitsNoToken checks that the down policy "allow", under which expired tokens are not used, delays no read by more than a second.
+func TestCachedReadAwaitsNoToken(t *testing.T) {
+	hcl := func(string) string { return lab.Denying(lab.RootToken, true) + "\n" + `acl { down_policy = "allow" }` }
+	lab.WithSites(t, "1s1 1c1", hcl, func(s *lab.Sites) {
+		s.Place("1s1", "web", "10.1.0.1")
+		read, token := cachedRoutes()["catalog/service"], s.Manager("1s1", "reader", false)
+		if _, _, err := read(s, "1c1", readAs(token.SecretID)); err != nil {
+			t.Fatal(err)
+		}
+		s.Sever("1s1", "1c1")
+		time.Sleep(time.Minute) // the cached tokens expire
+		began := time.Now()
+		_, _, _ = read(s, "1c1", readAs(token.SecretID)) // the policy decides about the result
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the read has taken %v, want at most a second", took)
 		}
 	})
 }
