@@ -122,6 +122,21 @@ func copyClient(w *world) {
 	w.stopAside(clone)
 }
 
+// keyIsSettled returns an error while the servers of a datacenter replace its gossip key. An agent fetches the new key over the server
+// port, and the servers wait for it only briefly (SECURITY.md).
+func (w *world) keyIsSettled(dc model.Datacenter) error {
+	if !w.layout.Enrolled {
+		return nil
+	}
+	for _, m := range w.servers(dc) {
+		id := w.identityOf(m)
+		if lan, _ := id.Ledger.Exposures(id.Self.Site); !id.Ledger.LAN.Settled(lan) {
+			return fmt.Errorf("%s has an outdated gossip key", m)
+		}
+	}
+	return nil
+}
+
 // failBehindFirewall blocks the server port for a client agent, whose program then stops and returns. The catalog must follow its check
 // (G4), and keep its other service.
 func failBehindFirewall(w *world) {
@@ -136,7 +151,7 @@ func failBehindFirewall(w *world) {
 		}
 		return nil
 	}
-	w.await(func() error { return hasJob(true) })
+	w.await(func() error { return cmp.Or(hasJob(true), w.keyIsSettled(m.DC)) })
 	since := w.now()
 	for _, s := range w.servers(m.DC) {
 		w.net.Reset(m.ip, s.ip) // a kernel would end the push session after 10 s (TCP_USER_TIMEOUT), but package memnet does not
