@@ -13,7 +13,8 @@
 //
 // Requests from other agents enter at the router: rpc/remote → ratelimit.Limiter →
 // federation.Router.Relay → callmetrics.Server → server.Server. On a client agent, readcache.View
-// answers what it can from the local view. Everything else passes through readcache.Replies, and the router sends it to a server.
+// answers what it can from the local view. Everything else passes through readcache.Replies and readcache.Watchers, and the router
+// sends it to a server.
 //
 // Some components depend on each other. One that needs a component created later gets it by a
 // method, such as server.Server.Attach, or through a function that reads the Daemon's field at call time.

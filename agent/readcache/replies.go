@@ -3,9 +3,7 @@ package readcache
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -140,7 +138,7 @@ func keyOf[Req any](method string, req Req) key {
 	if q, ok := any(&req).(*rpc.QueryExecuteRequest); ok {
 		q.Origin.IP = ""
 	}
-	return sha256.Sum256(fmt.Appendf(nil, "%s %#v", method, req)) // requests contain no pointers, and fmt sorts maps
+	return requestKey(method, req)
 }
 
 // unanswered reports whether err means that no server has answered.
