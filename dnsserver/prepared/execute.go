@@ -19,6 +19,11 @@ import (
 // Otherwise Execute runs the query. If that fails or is slow, it falls back to the cached result,
 // and a slow run finishes in the background. It can be used as an authdns.Execute.
 func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns.Result, error) {
+	return c.executeAfter(ctx, ask, 0)
+}
+
+// executeAfter is like Execute for a DNS query that has waited for some time already.
+func (c *Cache) executeAfter(ctx context.Context, ask authdns.PreparedQuery, waited time.Duration) (authdns.Result, error) {
 	k, clock := key{ask.Datacenter, ask.Name}, c.cfg.Clock
 	old, generation := c.get(k)
 	r := c.newRun(ask, generation)
@@ -42,7 +47,7 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 		c.perform(ctx, r)
 	}
 	far := source.Far && (source.Current || old == nil)
-	c.await(ctx, r, far || (old == nil && source.Local && source.Current))
+	c.await(ctx, r, waited, far || (old == nil && source.Local && source.Current))
 	abandoned, outdated, drained := c.abandon(r)
 	if drained != nil {
 		old = drained
@@ -67,7 +72,7 @@ func (c *Cache) Execute(ctx context.Context, ask authdns.PreparedQuery) (authdns
 
 // await waits until r finishes or the DNS query's time is up. The limit is FarTimeout if far is set or the servers report a
 // failover, and FetchTimeout otherwise.
-func (c *Cache) await(ctx context.Context, r *run, far bool) {
+func (c *Cache) await(ctx context.Context, r *run, waited time.Duration, far bool) {
 	limit := c.cfg.FetchTimeout
 	if far {
 		limit = c.cfg.FarTimeout
@@ -77,7 +82,7 @@ func (c *Cache) await(ctx context.Context, r *run, far bool) {
 		case <-failsOver:
 			continue
 		case <-r.done:
-		case <-time.After(limit - c.cfg.Clock.Since(r.began)):
+		case <-time.After(limit - waited - c.cfg.Clock.Since(r.began)):
 		case <-ctx.Done():
 		}
 		return

@@ -70,7 +70,7 @@ func (p *Pushed) Execute(ctx context.Context, ask authdns.PreparedQuery) (res au
 	if time.Since(began) > p.AtServers.cfg.FetchTimeout/2 {
 		cancel()
 	}
-	served, failure := p.AtServers.Execute(waiting, ask)
+	served, failure := p.AtServers.executeAfter(waiting, ask, time.Since(began))
 	switch last := p.recall(k); {
 	case failure == nil, invalidates(failure), errors.Is(err, errUnlisted):
 		p.remember(k, nil)
