@@ -15,7 +15,7 @@ import (
 	"consul.internal/test/judge/model"
 )
 
-// This file has rare users of a service, and an operator who asks who they are. A report must list each of them, or have a
+// Members seldom look a service up, and an operator asks for its users. The report must list each of them, or have a
 // gap that covers it.
 
 const (
