@@ -50,10 +50,7 @@ func (s *Store) DeleteTree(ctx context.Context, prefix string, bounded func(cont
 		if len(names) <= 1 {
 			break
 		}
-		ops := make([]kv.Op, 0, len(names)-1)
-		for _, name := range names[:len(names)-1] {
-			ops = append(ops, kv.Op{KV: &kv.KeyOp{Verb: kv.Delete, Key: name}})
-		}
+		ops := deletionsBefore(names[:len(names)-1], names[len(names)-1])
 		if err := apply(func(ctx context.Context) error { _, err := s.Transact(ctx, ops); return err }); err != nil {
 			return err
 		}
@@ -62,6 +59,24 @@ func (s *Store) DeleteTree(ctx context.Context, prefix string, bounded func(cont
 		_, err := s.ChangeKey(ctx, &kv.KeyOp{Verb: kv.DeleteTree, Key: prefix})
 		return err
 	})
+}
+
+// deletionsBefore returns few operations that delete the sorted keys, and no key from limit on. Each takes the shortest prefix of a key
+// that limit lacks. For example, a/1, a/2 and b/1 before b/2 become the trees a and b/1.
+func deletionsBefore(keys []string, limit string) (ops []kv.Op) {
+	for _, key := range keys {
+		shared := 0
+		for shared < len(key) && key[shared] == limit[shared] {
+			shared++
+		}
+		switch {
+		case shared == len(key):
+			ops = append(ops, kv.Op{KV: &kv.KeyOp{Verb: kv.Delete, Key: key}})
+		case len(ops) == 0 || ops[len(ops)-1].KV.Key != key[:shared+1]:
+			ops = append(ops, kv.Op{KV: &kv.KeyOp{Verb: kv.DeleteTree, Key: key[:shared+1]}})
+		}
+	}
+	return ops
 }
 
 // CreateSession stores a new session through the raft log.

@@ -62,7 +62,7 @@ func (r Keys) Get(ws memdb.WatchSet, key string) (uint64, *kv.Entry) {
 
 // deletedAt returns the index at which a missing key was deleted, or the highest pruned index.
 func deletedAt(tx *memdb.Txn, key string) uint64 {
-	if t, ok := first[*tombstone](tx, tableTombstones, primary, key); ok {
+	if t, ok := tombstonesIn(tx).of(key); ok {
 		return max(t.Index, 1)
 	}
 	return prunedIndex(tx)
@@ -117,7 +117,7 @@ func (r Keys) each(ws memdb.WatchSet, prefix string, do func(*kv.Entry)) (index 
 		return true
 	})
 	// A deleted key has a tombstone, or is covered by prunedIndex.
-	for t := range withPrefix[*tombstone](tx, tableTombstones, primary, prefix) {
+	for t := range tombstonesIn(tx).under(prefix) {
 		index = max(index, t.Index)
 	}
 	return max(index, prunedIndex(tx))
@@ -231,7 +231,7 @@ func (t KeyWriter) Delete(key string) {
 
 func (t KeyWriter) delete(e *kv.Entry) {
 	t.remove(tableKeys, e.Key, e)
-	t.addTombstone(e.Key)
+	t.ownTombstones().add(tombstone{e.Key, t.index})
 }
 
 // DeleteCAS deletes a key only if its ModifyIndex equals index, and reports whether it succeeded.
@@ -250,8 +250,16 @@ func (t KeyWriter) DeleteCAS(key string, index uint64) bool {
 
 // DeleteTree deletes all keys that start with prefix.
 func (t KeyWriter) DeleteTree(prefix string) {
-	for _, e := range t.tree(prefix) {
-		t.delete(e)
+	entries := t.tree(prefix)
+	if len(entries) == 0 {
+		return
+	}
+	_, err := t.tx.DeletePrefix(tableKeys, primary+"_prefix", prefix) // tree has flushed the pending writes
+	must(err)
+	own := t.ownTombstones()
+	for _, e := range entries {
+		t.remember(tableKeys, e.Key, nil)
+		own.add(tombstone{e.Key, t.index})
 	}
 }
 

@@ -278,6 +278,35 @@ func TestKeyWatches(t *testing.T) {
 	}
 }
 
+// TestTreeDeletion deletes a tree that the same transaction has written to.
+func TestTreeDeletion(t *testing.T) {
+	f := newFixture(t)
+	for _, k := range []string{"a/1", "a/2/x", "a/3", "b/1", "b/2"} {
+		f.set(k, "x")
+	}
+	f.key(kv.KeyOp{Verb: kv.Delete, Key: "a/3"})
+	before, watches, indexes := f.Fork(), map[string]memdb.WatchSet{}, map[string]uint64{}
+	for _, key := range []string{"a/1", "a/2/x", "a/3", "a/never", "b/1"} {
+		watches[key] = memdb.NewWatchSet()
+		indexes[key], _ = f.Keys().Get(watches[key], key)
+	}
+	op := func(verb kv.Verb, key string) kv.Op { return kv.Op{KV: &kv.KeyOp{Verb: verb, Key: key}} }
+	if _, err := f.transact(op(kv.Set, "a/4"), op(kv.DeleteTree, "a/2"), op(kv.DeleteTree, "a/"), op(kv.Set, "a/5")); err != nil {
+		t.Fatal(err)
+	}
+	for key, deleted := range map[string]bool{"a/1": true, "a/2/x": true, "a/3": false, "a/never": false, "b/1": false} {
+		if index, _ := f.Keys().Get(nil, key); (index > indexes[key]) != deleted || (deleted && !fired(watches[key])) {
+			t.Errorf("%s: the index went from %d to %d, and the watch fired: %v; want a change: %v", key, indexes[key], index, fired(watches[key]), deleted)
+		}
+	}
+	if _, names := f.Keys().Names(nil, "", ""); !slices.Equal(names, []string{"a/5", "b/1", "b/2"}) {
+		t.Errorf("the keys are %v, want a/5, b/1 and b/2", names)
+	}
+	if now, then := f.Keys().Tombstones(), before.Keys().Tombstones(); now != 4 || then != 1 {
+		t.Errorf("there are %d tombstones, and %d in the earlier state; want 4 and 1", now, then)
+	}
+}
+
 // TestSessionEnds checks each way in which a session ends, and what happens to its keys.
 func TestSessionEnds(t *testing.T) {
 	for _, tt := range []struct {

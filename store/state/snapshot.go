@@ -47,13 +47,20 @@ func (s *Snapshot) Records() iter.Seq2[string, any] {
 	}
 }
 
-// yieldRecords yields the snapshot records for a row: the row itself or, for a DNS zone, the parts of a patch that builds the zone.
+// yieldRecords yields the snapshot records for a row: the row itself, each tombstone, or the parts of a patch that builds a DNS zone.
 func yieldRecords(table string, row any, yield func(string, any) bool) bool {
-	z, ok := row.(*dnszone.Zone)
-	if !ok {
-		return yield(table, row)
+	switch row := row.(type) {
+	case *dnszone.Zone:
+		return !slices.ContainsFunc(row.PatchFrom(nil).Parts(), func(p *dnszone.Patch) bool { return !yield(table, p) })
+	case *tombstones:
+		for t := range row.under("") {
+			if !yield(table, &t) {
+				return false
+			}
+		}
+		return true
 	}
-	return !slices.ContainsFunc(z.PatchFrom(nil).Parts(), func(p *dnszone.Patch) bool { return !yield(table, p) })
+	return yield(table, row)
 }
 
 // Restore builds a new state from the records of a snapshot. The current state stays in use
@@ -65,6 +72,7 @@ type Restore struct {
 	records       map[string]func() any
 	names         map[string]*nameRow         // by nameKey; until join runs, each instance is in its own chunk
 	zones         map[string][]*dnszone.Patch // the parts of each zone, until join runs
+	tombstones    *tombstones                 // nil before the first
 	catalogJoined bool                        // join was called
 }
 
@@ -131,6 +139,13 @@ func (r *Restore) Add(table string, record any) error {
 		return nil // Restore.join inserts the row once all instances are known
 	case *dnszone.Patch:
 		r.zones[rec.Head.Name] = append(r.zones[rec.Head.Name], rec)
+		return nil
+	case *tombstone:
+		if r.tombstones == nil {
+			r.tombstones = r.tombstones.clone()
+			must(r.tx.Insert(table, r.tombstones))
+		}
+		r.tombstones.add(*rec)
 		return nil
 	case *zonePart:
 		if !rec.Patch.Valid() {

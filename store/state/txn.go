@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -221,9 +222,8 @@ func (t *records) flush(table string) {
 		l := of[key]
 		if !l.gone {
 			must(t.tx.Insert(table, l.rec))
-		} else if _, there := first[any](t.tx, table, primary, key); there {
-			// a record created and deleted in the buffer never reached memdb
-			must(t.tx.Delete(table, l.rec))
+		} else if err := t.tx.Delete(table, l.rec); !errors.Is(err, memdb.ErrNotFound) { // it may have existed only in the buffer
+			must(err)
 		}
 	}
 	clear(of)
