@@ -41,6 +41,7 @@ func (s *Server) catalogSync(ctx context.Context, in *rpc.SyncRequest) (*rpc.Syn
 		}
 		wg.Wait()
 	}
+	s.Store.AnnounceCommit() // the agent waits until its own server has pushed the changes
 	return syncReply(indexes, errs)
 }
 

@@ -120,6 +120,21 @@ func (s *Store) applyAtLeast(ctx context.Context, shared capability.Level, t fsm
 	return r.Value, f.Index(), r.Err
 }
 
+// AnnounceCommit makes the followers apply the committed entries at once, because a caller waits for one of them there.
+func (s *Store) AnnounceCommit() {
+	n := s.node.Load()
+	if n == nil {
+		return
+	}
+	n.transport.AnnounceCommit(func() (term, index uint64) {
+		term, index = n.CurrentTerm(), n.CommitIndex()
+		if n.State() != raft.Leader || n.CurrentTerm() != term { // the index may be that of a successor's log
+			return 0, 0
+		}
+		return term, index
+	})
+}
+
 // HasID reports whether id is this server's node ID.
 func (s *Store) HasID(id string) bool { return id == s.cfg.NodeID }
 

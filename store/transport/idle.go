@@ -2,6 +2,7 @@ package transport
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -78,11 +79,11 @@ func (l watchedLog) IsMonotonic() bool {
 	return ok && m.IsMonotonic()
 }
 
-// pace tracks what one pipeline has sent, to throttle repeated empty messages. Only raft's sending goroutine uses it.
+// pace tracks what one pipeline has sent, to throttle repeated empty messages. Only raft's sending goroutine calls hold.
 type pace struct {
-	committed uint64    // the commit index of the last message
-	sent      time.Time // when the last message was handed to the pipeline
-	series    int       // number of messages since the pipeline was last slow
+	committed atomic.Uint64 // the commit index of the last message
+	sent      time.Time     // when the last message was handed to the pipeline
+	series    int           // number of messages since the pipeline was last slow
 }
 
 // hold delays a message that tells the follower nothing new, until the log grows or IdleInterval has passed.
@@ -90,7 +91,7 @@ func (p *pace) hold(in *raft.AppendEntriesRequest, end *logEnd, closed <-chan st
 	if time.Since(p.sent) > SeriesGap/4 || in.LeaderCommitIndex == 0 { // the follower may have seen a pause
 		p.series = 0
 	}
-	repeated := len(in.Entries) == 0 && in.LeaderCommitIndex == in.PrevLogEntry && in.LeaderCommitIndex == p.committed
+	repeated := len(in.Entries) == 0 && in.LeaderCommitIndex == in.PrevLogEntry && in.LeaderCommitIndex == p.committed.Load()
 	if repeated && p.series > 2*Series {
 		if moved := end.after(in.PrevLogEntry); moved != nil {
 			select {
@@ -100,5 +101,6 @@ func (p *pace) hold(in *raft.AppendEntriesRequest, end *logEnd, closed <-chan st
 			}
 		}
 	}
-	p.committed, p.sent, p.series = in.LeaderCommitIndex, time.Now(), p.series+1
+	p.committed.Store(in.LeaderCommitIndex)
+	p.sent, p.series = time.Now(), p.series+1
 }

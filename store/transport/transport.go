@@ -427,29 +427,3 @@ func (d *Guard) Close() error {
 	}
 	return nil
 }
-
-// pipeline is a raft.AppendPipeline that sends nothing while the disk accepts no writes, because even an empty message tells a
-// follower that its leader is alive.
-type pipeline struct {
-	raft.AppendPipeline
-	guard *Guard
-	pace  pace
-}
-
-func (p *pipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	in = p.guard.withoutStaleCommit(in)
-	p.pace.hold(in, &p.guard.logEnd, p.guard.closed)
-	if p.guard.cfg.Gate.IsShut() {
-		return nil, disklog.ErrGateShut
-	}
-	stalled := time.AfterFunc(pipelineStall, func() { _ = p.AppendPipeline.Close() }) // Close never fails
-	defer stalled.Stop()
-	return p.AppendPipeline.AppendEntries(in, out)
-}
-
-func (p *pipeline) Close() error {
-	p.guard.mu.Lock()
-	delete(p.guard.pipelines, p)
-	p.guard.mu.Unlock()
-	return p.AppendPipeline.Close()
-}
