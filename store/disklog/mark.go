@@ -124,7 +124,7 @@ func (m *Mark) write(acked, committed uint64) error {
 }
 
 func (m *Mark) sync() error {
-	if err := m.f.Sync(); err != nil {
+	if err := syncData(m.f); err != nil {
 		return fmt.Errorf("could not sync %s, which has the highest stored raft log index: %w", m.path, err)
 	}
 	return nil

@@ -151,7 +151,7 @@ func (p privateFS) OpenWriter(dir, name string) (types.WritableFile, error) {
 	if !p.readOnly { // the process may have been killed in Create, before the mode was set
 		_ = os.Chmod(filepath.Join(dir, name), durable.FileMode) // fails for another user's file, which must still open
 	}
-	return peekWriter{f, p.peek}, nil
+	return peekWriter{&segmentFile{WritableFile: f}, p.peek}, nil
 }
 
 func (p privateFS) Create(dir, name string, size uint64) (types.WritableFile, error) {
@@ -168,7 +168,27 @@ func (p privateFS) Create(dir, name string, size uint64) (types.WritableFile, er
 	if err := os.Chmod(filepath.Join(dir, name), durable.FileMode); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return f, nil
+	return &segmentFile{WritableFile: f}, nil
+}
+
+// segmentFile syncs only the data of a segment, after a first sync by raft-wal that includes the directory.
+type segmentFile struct {
+	types.WritableFile
+	listed bool // the directory is synced
+}
+
+func (s *segmentFile) Sync() error {
+	if s.listed {
+		switch f := s.WritableFile.(type) {
+		case *os.File:
+			return syncData(f)
+		case *walfs.File:
+			return syncData(&f.File)
+		}
+	}
+	err := s.WritableFile.Sync()
+	s.listed = err == nil
+	return err
 }
 
 // RemoveLeftovers deletes the temporary files of interrupted writes.
