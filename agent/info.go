@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -230,18 +229,16 @@ func (l *Local) ServiceHealth(id string) (*HealthInfo, error) {
 	if !ok {
 		return nil, fault.Newf(fault.NotFound, "ServiceId %s not found", id)
 	}
-	return health(l.info(e.service), l.Checks()), nil
+	return health(l.info(e.service), l.state.checksAffecting(id)), nil
 }
 
 // ServicesHealth returns the health of every service with the given name, sorted by ID, and the
 // worst status among them.
 func (l *Local) ServicesHealth(name string) ([]*HealthInfo, catalog.Status, error) {
-	checks, services := l.Checks(), l.state.allServices()
 	var out []*HealthInfo
 	worst := catalog.Passing
-	maps.DeleteFunc(services, func(_ string, e serviceEntry) bool { return e.service.Name != name })
-	for _, id := range slices.Sorted(maps.Keys(services)) {
-		h := health(l.info(services[id].service), checks)
+	for _, service := range l.state.servicesNamed(name) {
+		h := health(l.info(service), l.state.checksAffecting(service.ID))
 		worst = worse(worst, h.AggregatedStatus)
 		out = append(out, h)
 	}
@@ -260,19 +257,11 @@ func worse(a, b catalog.Status) catalog.Status {
 	return a
 }
 
-func health(info *ServiceInfo, all map[string]*catalog.Check) *HealthInfo {
+func health(info *ServiceInfo, checks []*catalog.Check) *HealthInfo {
 	h := &HealthInfo{AggregatedStatus: catalog.Passing, Service: info, Checks: []HealthCheckInfo{}}
-	var own []string
-	for id, c := range all {
-		if c.ServiceID == "" || c.ServiceID == info.ID {
-			own = append(own, id)
-		}
-	}
-	slices.Sort(own)
-	for _, id := range own {
-		c := all[id]
+	for _, c := range checks {
 		status := c.Status
-		if id == catalog.NodeMaintenance || strings.HasPrefix(id, catalog.ServiceMaintenancePrefix) {
+		if c.CheckID == catalog.NodeMaintenance || strings.HasPrefix(c.CheckID, catalog.ServiceMaintenancePrefix) {
 			status = catalog.Maintenance
 		}
 		h.AggregatedStatus = worse(h.AggregatedStatus, status)

@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"bytes"
 	"errors"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -163,9 +165,12 @@ func (q *fileQueue) finish(g *fileGroup, err error) *fileGroup {
 func writeFiles(files map[string][]byte) error {
 	checks, services := make(map[string][]byte), make(map[string][]byte)
 	var goneChecks, goneServices []string
+	unchanged := map[string]bool{} // by directory
 	for _, path := range slices.Sorted(maps.Keys(files)) {
 		data, service := files[path], filepath.Base(filepath.Dir(path)) == servicesDir
 		switch {
+		case data != nil && holds(path, data): // many programs repeat their registration every few seconds
+			unchanged[filepath.Dir(path)] = true
 		case service && data == nil:
 			goneServices = append(goneServices, path)
 		case service:
@@ -176,6 +181,11 @@ func writeFiles(files map[string][]byte) error {
 			checks[path] = data
 		}
 	}
+	for dir := range unchanged { // a process may have died between the rename and its sync
+		if err := durable.SyncDir(dir); err != nil {
+			return err
+		}
+	}
 	if err := durable.WriteFiles(checks); err != nil {
 		return err
 	}
@@ -183,4 +193,13 @@ func writeFiles(files map[string][]byte) error {
 		return err
 	}
 	return durable.Remove(goneChecks...)
+}
+
+// holds reports whether the file at path is what writing data would create.
+func holds(path string, data []byte) bool {
+	if info, err := os.Lstat(path); err != nil || info.Mode() != durable.FileMode || info.Size() != int64(len(data)) {
+		return false
+	}
+	old, err := readBounded(path)
+	return err == nil && bytes.Equal(old, data)
 }

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"reflect"
@@ -197,6 +198,32 @@ func (s *state) allServices() map[string]serviceEntry {
 		out[id] = *e
 	}
 	return out
+}
+
+// servicesNamed returns the services with a name, sorted by ID.
+func (s *state) servicesNamed(name string) (list []*catalog.Service) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, e := range s.services {
+		if e.service.Name == name {
+			list = append(list, e.service)
+		}
+	}
+	slices.SortFunc(list, func(a, b *catalog.Service) int { return cmp.Compare(a.ID, b.ID) })
+	return list
+}
+
+// checksAffecting returns the checks of a service and those of the node, sorted by ID.
+func (s *state) checksAffecting(serviceID string) (list []*catalog.Check) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, owner := range []string{"", serviceID} {
+		for _, e := range s.byService[owner] {
+			list = append(list, e.check)
+		}
+	}
+	slices.SortFunc(list, func(a, b *catalog.Check) int { return cmp.Compare(a.CheckID, b.CheckID) })
+	return list
 }
 
 // allChecks returns copies of all check entries, keyed by ID.

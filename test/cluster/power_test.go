@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"consul.internal/test/harness"
 )
 
 // TestPowerCuts checks that a cluster survives many power cuts of all servers at once,
@@ -71,6 +73,42 @@ func TestPowerCuts(t *testing.T) {
 	}
 	judge(t, "power cut of all servers, first write after the start", back, 5*time.Second, 0)
 	figures(t, t.Name(), nil, "cuts=%d after-first-start=%d acknowledged=%d", len(back), early, acked)
+}
+
+// TestPowerCutsOfClient cuts a client agent's power right after it has acknowledged registrations, some of them repeated, and a
+// deregistration.
+func TestPowerCutsOfClient(t *testing.T) {
+	l := newLab(t, shape{servers: 1})
+	c := l.add("c1", false, 64)
+	c.args = append(c.args, "-retry-join=s1")
+	l.servers[0].start()
+	type check struct{ TTL string }
+	type service struct {
+		Name  string
+		Check check
+	}
+	want := map[string]bool{}
+	for round := range rounds(3, 20) {
+		c.start()
+		l.awaitFormed()
+		var services, checks map[string]struct{}
+		harness.Must(t, errors.Join(c.get(l.ctx, "/v1/agent/services", &services), c.get(l.ctx, "/v1/agent/checks", &checks)))
+		if !slices.Equal(sortedKeys(services), sortedKeys(want)) || len(checks) != len(want) {
+			t.Fatalf("after %d power cuts, the agent has %v with the checks %v, want %v", round, sortedKeys(services), sortedKeys(checks), sortedKeys(want))
+		}
+		for i := range 10 {
+			name := fmt.Sprint("s", round*4+i/2)
+			want[name] = true
+			if i == 5 {
+				delete(want, name)
+				harness.Must(t, c.put(l.ctx, "/v1/agent/service/deregister/"+name, nil))
+			} else {
+				harness.Must(t, c.put(l.ctx, "/v1/agent/service/register", service{name, check{"1h"}}))
+			}
+		}
+		c.expectExit()
+		harness.Must(t, l.rig.PowerCut(c.host))
+	}
 }
 
 func (l *lab) powerCut() {
