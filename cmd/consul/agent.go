@@ -149,7 +149,12 @@ func agent(a *command.App, args []string) (code int, err error) {
 	r := &agentRun{
 		out: a.Out, files: &reloader{args: args, log: log, warnings: warnings}, log: log, warnings: warnings,
 		signals: make(chan os.Signal, signalQueue), asked: make(chan chan<- error), cpu: cpu.New(procs.Turns),
-		memory: tuneMemory(),
+		memory: limitMemory(),
+	}
+	if os.Getenv("GOGC") == "" {
+		headroom := memory.NewHeadroom(r.memory)
+		headroom.Open(context.Background())
+		defer headroom.Close()
 	}
 	defer listenForReloads(r.asked, log.Logger)()
 	signal.Notify(r.signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, restartSignal)
@@ -264,17 +269,9 @@ func (r *agentRun) run(settings *configs.Settings, move *daemon.Move) (code int,
 	return p.supervise(r.signals)
 }
 
-// gcPercent makes the garbage collector run more often than Go's default of 100. A server
-// with 30,000 instances then uses 10% less memory, at no measurable cost because the DNS fast
-// path does not allocate.
-const gcPercent = 75
-
-// tuneMemory applies gcPercent and Go's memory limit, unless the environment sets GOGC or GOMEMLIMIT. It returns the limit that the
-// agent divides among its caches.
-func tuneMemory() memory.Limit {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
-	}
+// limitMemory applies Go's memory limit, unless the environment sets GOMEMLIMIT. It returns the limit that the agent divides among its
+// caches.
+func limitMemory() memory.Limit {
 	limit := memory.LimitFor(memory.Allowed(os.DirFS("/")))
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(int64(limit))
