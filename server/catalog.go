@@ -181,8 +181,12 @@ func (s *Server) catalogServices(ctx context.Context, in *rpc.ServicesRequest) (
 			return index, nil
 		}
 		hasMeta := func(n *catalog.Node) bool { return backend.HasMeta(n.Meta, in.NodeMeta) }
-		if !v.ReadsCatalog() { // otherwise v.Removed would tell whether a hidden instance has the metadata
+		switch {
+		case !v.ReadsCatalog(): // otherwise v.Removed would tell whether a hidden instance has the metadata
 			hasMeta = func(*catalog.Node) bool { return true }
+		case in.Filter == "":
+			index, out.Services = s.CatalogState().ServicesOnNodes(ws, v.Turn.Rows, fmt.Sprintf("%q", in.NodeMeta), hasMeta)
+			return index, v.Turn.Rows(0)
 		}
 		index, instances := s.CatalogState().Inventory(ws).Paced(v.Turn.Rows).InstancesOn(hasMeta)
 		if instances, err = selectInstances(v.Turn, authz.Readable(v, instances, v.Instance), &in.ReadOptions, nil, f); err != nil {

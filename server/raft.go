@@ -138,7 +138,7 @@ func (s *Server) autopilotSet(ctx context.Context, in *rpc.AutopilotSetRequest) 
 }
 
 func (s *Server) autopilotHealth(ctx context.Context, in *rpc.AutopilotRequest) (*rpc.AutopilotHealthReply, error) {
-	if err := s.requireLeader(ctx, in.Target); err != nil {
+	if err := s.requireLease(ctx, in.Target); err != nil {
 		return nil, err
 	}
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
@@ -148,7 +148,7 @@ func (s *Server) autopilotHealth(ctx context.Context, in *rpc.AutopilotRequest) 
 }
 
 func (s *Server) autopilotState(ctx context.Context, in *rpc.AutopilotRequest) (*rpc.AutopilotStateReply, error) {
-	if err := s.requireLeader(ctx, in.Target); err != nil {
+	if err := s.requireLease(ctx, in.Target); err != nil {
 		return nil, err
 	}
 	if err := s.authorizeOperator(ctx, in.Target, acl.Read); err != nil {
@@ -172,10 +172,21 @@ func (s *Server) authorizeOperator(ctx context.Context, t rpc.Target, want acl.A
 // checkConsistency enforces the consistency mode for reads that bypass the state tables: only the
 // leader may answer, unless the request allows stale data.
 func (s *Server) checkConsistency(ctx context.Context, opts *rpc.ReadOptions) error {
-	if opts.Consistency == rpc.Stale {
+	switch opts.Consistency {
+	case rpc.Stale:
 		return s.CheckDatacenter(opts.Target)
+	case rpc.Consistent:
+		return s.requireLeader(ctx, opts.Target)
 	}
-	return s.requireLeader(ctx, opts.Target)
+	return s.requireLease(ctx, opts.Target)
+}
+
+// requireLease is like requireLeader, but takes the leader's lease for a confirmation, as a read of default consistency does.
+func (s *Server) requireLease(ctx context.Context, t rpc.Target) error {
+	if s.Store.HasLease() {
+		return s.CheckDatacenter(t)
+	}
+	return s.requireLeader(ctx, t)
 }
 
 // requireLeader returns an error unless the request is for this datacenter and a quorum confirms

@@ -66,10 +66,10 @@ func (s *Server) sessionDestroy(ctx context.Context, in *rpc.SessionRequest) (*r
 	return new(rpc.Empty), s.Store.DestroySessions(ctx, in.ID)
 }
 
-// sessionRenew restarts a session's TTL. It first confirms leadership with a quorum, because a newer
+// sessionRenew restarts a session's TTL. It first makes sure that this server leads, because a newer
 // leader may have destroyed the session.
 func (s *Server) sessionRenew(ctx context.Context, in *rpc.SessionRequest) (*rpc.SessionsReply, error) {
-	if err := s.requireLeader(ctx, in.Target); err != nil {
+	if err := s.requireLease(ctx, in.Target); err != nil {
 		return nil, err
 	}
 	sessions := s.Store.State().Sessions()

@@ -75,6 +75,10 @@ func (r Inventory) Instances() (uint64, []*catalog.Instance) {
 	return r.InstancesOn(func(*catalog.Node) bool { return true })
 }
 
+func (r Inventory) instancesIndex() uint64 {
+	return max(indexAt(r.tx, r.ws, keyServices, nil), indexAt(r.tx, r.ws, keyNodes, nil))
+}
+
 // InstancesOn is like Instances, for the nodes that match.
 func (r Inventory) InstancesOn(matches func(*catalog.Node) bool) (uint64, []*catalog.Instance) {
 	out := []*catalog.Instance{}
@@ -89,7 +93,7 @@ func (r Inventory) InstancesOn(matches func(*catalog.Node) bool) (uint64, []*cat
 			break
 		}
 	}
-	return max(indexAt(r.tx, r.ws, keyServices, nil), indexAt(r.tx, r.ws, keyNodes, nil)), out
+	return r.instancesIndex(), out
 }
 
 // Service returns a service by node and service ID. The node may be given by name or ID.

@@ -292,3 +292,26 @@ func (t *Txn) tombstoneIfLast(old *serviceRow, existed bool) {
 		t.tombstone(keyConnect + catalog.Fold(to))
 	}
 }
+
+// selection identifies a result of ServicesOnNodes.
+type selection struct {
+	index uint64
+	nodes string
+}
+
+// ServicesOnNodes is like Services for the instances on the nodes that match. Equal keys must select equal nodes.
+func (s *State) ServicesOnNodes(ws memdb.WatchSet, pace Pacer, key string, matches func(*catalog.Node) bool) (uint64, map[string][]string) {
+	db := s.db.Load()
+	ws.Add(db.replaced)
+	r := Inventory{db.Txn(false), ws, pace}
+	at := selection{r.instancesIndex(), key}
+	if out, ok := db.selected.Get(at); ok {
+		return at.index, out
+	}
+	_, instances := r.InstancesOn(matches)
+	out := catalog.TagsByService(instances)
+	if len(out) > 0 && !pace.ends(0) {
+		db.selected.Put(at, out)
+	}
+	return at.index, out
+}

@@ -35,6 +35,7 @@ type database struct {
 	changes   changeLogs
 	warmup    atomic.Pointer[warmupUse]                       // cached result of UsesWarmup
 	joined    memo.Table[serviceVersion, []*catalog.Instance] // cached results of ServiceInstances
+	selected  memo.Table[selection, map[string][]string]      // cached results of ServicesOnNodes
 	listed    memo.Table[uint64, map[string][]string]         // cached results of Services, by index
 }
 
