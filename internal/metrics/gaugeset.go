@@ -28,8 +28,9 @@ func (r *Registry) GaugeSet(name string, read func() []GaugeSeries) {
 				all = append(all, s)
 			}
 		}
+		slices.SortFunc(all, compareSeries)
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.sets = append(slices.DeleteFunc(r.sets, func(s *series) bool { return s.name == name }), all...)
+		r.sets = append(slices.DeleteFunc(slices.Clone(r.sets), func(s *series) bool { return s.name == name }), all...)
 	})
 }

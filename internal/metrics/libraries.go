@@ -123,8 +123,7 @@ func lasting(name string) bool { return name == "raft.fsm.lastRestoreDuration" }
 func Defined(name string) (Definition, bool) {
 	for _, list := range [][]Definition{definitions, libraries} {
 		for _, d := range list {
-			begin, _, many := strings.Cut(d.Name, "<")
-			if d.Name == name || (many && strings.HasPrefix(name, begin)) {
+			if variable := strings.IndexByte(d.Name, '<'); d.Name == name || (variable >= 0 && strings.HasPrefix(name, d.Name[:variable])) {
 				return d, true
 			}
 		}

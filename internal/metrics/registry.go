@@ -3,6 +3,7 @@ package metrics
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,7 +26,7 @@ type Registry struct {
 
 	mu     sync.RWMutex
 	series map[string]*series
-	sets   []*series // the series that GaugeSet callbacks returned last
+	sets   []*series // the series that GaugeSet callbacks returned last, set after set; never modified
 	pruned time.Time // when prune last ran
 
 	collect    sync.Mutex // held while collectors run
@@ -169,20 +170,27 @@ func appendIdentity(b []byte, k kind, name string, labels []Label) []byte {
 func (r *Registry) visible() []*series {
 	r.refresh()
 	r.mu.RLock()
-	list := append(make([]*series, 0, len(r.series)+len(r.sets)), r.sets...)
+	list, sets := make([]*series, 0, len(r.series)+len(r.sets)), r.sets
 	for _, s := range r.series {
 		if !s.hidden.Load() {
 			list = append(list, s)
 		}
 	}
 	r.mu.RUnlock()
-	slices.SortFunc(list, func(a, b *series) int {
-		if c := strings.Compare(a.name, b.name); c != 0 {
-			return c
-		}
-		return slices.CompareFunc(a.labels, b.labels, func(x, y Label) int {
-			return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.Value, y.Value))
-		})
-	})
+	slices.SortFunc(list, compareSeries)
+	for len(sets) > 0 { // a set can have thousands of series, so each is sorted once
+		n := sort.Search(len(sets), func(i int) bool { return sets[i].name != sets[0].name })
+		at, _ := slices.BinarySearchFunc(list, sets[0], compareSeries)
+		list, sets = slices.Insert(list, at, sets[:n]...), sets[n:]
+	}
 	return list
+}
+
+func compareSeries(a, b *series) int {
+	if a.name != b.name {
+		return strings.Compare(a.name, b.name)
+	}
+	return slices.CompareFunc(a.labels, b.labels, func(x, y Label) int {
+		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.Value, y.Value))
+	})
 }
