@@ -174,18 +174,28 @@ func (s queryAPI) execute(w http.ResponseWriter, r *http.Request) (any, error) {
 		datacenter, instances = out.Candidates.Draw(s.deps.Place, time.Now(), rand.Float64)
 		instances = query.Limited(instances, in.Limit)
 	}
-	nodes := make([]*catalog.Instance, len(instances))
-	for i, inst := range instances {
-		copied := s.Translator().Instance(inst) // copy, because instances are shared with the state store
-		copied.Checks = edge.List(copied.Checks)
-		nodes[i] = copied
+	result := executeResponse{out.Service, nil, out.DNS, datacenter, out.Failovers, newQueryMeta(&out.ReadMeta)}
+	translator := s.Translator()
+	present := func(instances []*catalog.Instance) any {
+		whole := result
+		whole.Nodes = make([]*catalog.Instance, len(instances))
+		for i, inst := range instances {
+			whole.Nodes[i] = translator.Instance(inst) // a copy, because instances are shared with the state store
+			whole.Nodes[i].Checks = edge.List(inst.Checks)
+		}
+		return whole
 	}
-	return struct {
-		Service    string
-		Nodes      []*catalog.Instance
-		DNS        query.DNS
-		Datacenter string
-		Failovers  int
-		queryMeta
-	}{out.Service, nodes, out.DNS, datacenter, out.Failovers, newQueryMeta(&out.ReadMeta)}, nil
+	if out.FromMemory && len(instances) > 0 { // few instances have few orders
+		return s.encodedInstances.EncodeWithin(fmt.Sprintf("%#v %v", result, translator), instances, present), nil
+	}
+	return present(instances), nil
+}
+
+type executeResponse struct {
+	Service    string
+	Nodes      []*catalog.Instance
+	DNS        query.DNS
+	Datacenter string
+	Failovers  int
+	queryMeta
 }

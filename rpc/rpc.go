@@ -75,6 +75,8 @@ type ReadOptions struct {
 	MaxStale time.Duration
 	// Cached permits an answer from this agent's memory.
 	Cached bool
+	// CacheControl limits the age of such an answer. It is never sent.
+	CacheControl *CacheControl `cbor:"-" json:"-"`
 	// MinIndex > 0 makes the read a blocking query: it returns when the index of its result is
 	// greater, or after MaxWait.
 	MinIndex uint64

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/view"
 )
@@ -28,18 +29,21 @@ type Pushed struct {
 // Views is the part of datacenters.Views that Pushed uses.
 type Views interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
+	Queries(ctx context.Context, datacenter string) (*query.List, view.State)
 }
 
 // source identifies the session and the cluster that keep a name current. Only indexes of one source can be compared.
 type source struct {
 	session uint64
 	cluster string
+	queries *query.List // set only for the execution of a prepared query
 }
 
 // sighting is what the views say about a service. The zero value means nothing.
 type sighting struct {
 	source
 	changed uint64 // the index of its last change; 0 if the views do not have it, or it is stale
+	listed  uint64 // the index at which source.queries was current
 	age     time.Duration
 }
 
@@ -50,11 +54,41 @@ func (c *Replies) look(ctx context.Context, datacenter string, in *rpc.ServiceRe
 		return sighting{}
 	}
 	svc, st, err := p.Views.Service(view.NoWait(), datacenter, in.Service)
-	s := sighting{source: source{st.Session, st.Cluster}, age: st.Age}
+	s := sighting{source: source{session: st.Session, cluster: st.Cluster}, age: st.Age}
 	if err == nil && svc != nil && !st.Stale && st.Session != 0 {
 		s.changed = svc.Index
 	}
 	return s
+}
+
+// lookAtQuery is like look for the execution of a prepared query, whose reply also depends on the pushed definition.
+func (c *Replies) lookAtQuery(ctx context.Context, datacenter string, in *rpc.QueryExecuteRequest) sighting {
+	if c.pushed.Views == nil || in.Limit != 0 || datacenter != c.datacenter { // with a limit, each execution draws other instances
+		return sighting{}
+	}
+	list, st := c.pushed.Views.Queries(view.NoWait(), datacenter)
+	if list == nil || st.Stale {
+		return sighting{}
+	}
+	found, _ := list.Find(in.Query)
+	if found == nil || found.AtServer {
+		return sighting{}
+	}
+	q, err := found.Query(), error(nil)
+	if q.IsTemplate() {
+		q, err = q.Render(query.TemplateInput{Name: in.Query, Regexps: &c.regexps})
+	}
+	if err != nil || q.Service.Near != "" {
+		return sighting{}
+	}
+	s := c.look(ctx, datacenter, &rpc.ServiceRequest{ReadOptions: in.ReadOptions, Service: q.Service.Service, Connect: in.Connect || q.Service.Connect})
+	s.queries, s.listed = list, st.Index
+	return s
+}
+
+// isSettled reports whether a query's result changes only with its service, and not with time or with other datacenters.
+func isSettled(r *rpc.QueryExecuteReply) bool {
+	return len(r.Instances) > 0 && r.Failovers == 0 && r.Candidates == nil && len(r.Reasons) == 0 && !r.Stale
 }
 
 // mayFollow reports whether the request's token may read the service, and the views get all changes of it.
@@ -80,7 +114,8 @@ func (c *Replies) mayFollow(ctx context.Context, datacenter string, in *rpc.Serv
 
 // confirms reports whether e has the last change of its service, and no later one. The views never see a change that is undone at once.
 func (s sighting) confirms(e *entry) bool {
-	return s.changed != 0 && s.source == e.source && e.index <= s.changed && s.changed <= e.applied
+	last := max(s.changed, e.listed)
+	return s.changed != 0 && s.source == e.source && e.index <= last && last <= e.applied
 }
 
 // isPlain reports whether the reply to a request depends only on the instances of its service.

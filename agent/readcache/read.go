@@ -3,6 +3,8 @@ package readcache
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"consul.internal/acl"
@@ -23,20 +25,26 @@ type read[Req, Resp any] struct {
 	token   string
 	target  string   // the datacenter that is asked
 	seen    sighting // of the request's service, when the read began
+	control *rpc.CacheControl
 }
 
 // answer returns the servers' reply, or else their last one. If after is not 0, the read is a blocking query.
 func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Duration) (*Resp, error) {
-	if in, ok := any(&r.request).(*rpc.ServiceRequest); ok {
+	switch in := any(&r.request).(type) {
+	case *rpc.ServiceRequest:
 		r.seen = r.look(ctx, r.target, in)
+	case *rpc.QueryExecuteRequest:
+		r.seen = r.lookAtQuery(ctx, r.target, in)
 	}
 	var reply *Resp
 	var err error
 	switch last, _ := r.usable(ctx); {
 	case last == nil:
 		reply, err = r.fetch(ctx, after, wait)
-	case last.index > after && r.seen.confirms(last) && r.trusts(ctx, last):
+	case last.index > after && r.seen.confirms(last) && r.control.IsFresh(r.seen.age) && r.trusts(ctx, last):
 		return r.repeatCurrent(ctx, last)
+	case !r.control.AllowsAfterError(r.clock.Since(last.confirmed)):
+		reply, err = r.fetch(ctx, after, wait)
 	case after > 0 && last.index <= after:
 		reply, err = r.block(ctx, after, wait)
 	default:
@@ -46,7 +54,7 @@ func (r *read[Req, Resp]) answer(ctx context.Context, after uint64, wait time.Du
 		return reply, err
 	}
 	last, denial := r.usable(ctx) // the token may have expired meanwhile
-	if last == nil {
+	if last == nil || !r.control.AllowsAfterError(r.clock.Since(last.confirmed)) {
 		return nil, cmp.Or(denial, err)
 	}
 	return r.repeat(ctx, last, after)
@@ -137,12 +145,16 @@ func (r *read[Req, Resp]) renew(ctx context.Context, last *entry, meta *rpc.Read
 func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp, asked time.Time, f *flight) (err error) {
 	meta := rpc.MetaOf(reply)
 	e := &entry{key: r.key, owner: ownerOf(r.token), target: r.target, index: meta.Index, confirmed: r.clock.Now().Add(-meta.LastContact)}
-	e.asked, e.source = asked, r.seen.source
+	e.asked, e.source, e.listed = asked, r.seen.source, r.seen.listed
 	switch reply := any(reply).(type) {
 	case *rpc.InstancesReply:
 		e.applied = reply.Applied
 	case *rpc.ServicesReply:
 		e.version = reply.Version
+	case *rpc.QueryExecuteReply:
+		if isSettled(reply) && reply.Applied.Cluster == r.seen.cluster {
+			e.applied = reply.Applied.Index
+		}
 	}
 	if e.rights, err = r.tokens.current(ctx, r.token); err != nil {
 		return err
@@ -150,9 +162,9 @@ func (r *read[Req, Resp]) keep(ctx context.Context, reply *Resp, asked time.Time
 	if e.reply, err = cpu.Compute(ctx, cpu.SizeOf(reply), func() ([]byte, error) { return r.codec.Encode(reply) }); err != nil {
 		return err
 	}
+	r.decoded.Put(&e.reply[0], new(*reply))
 	result, isQuery := any(reply).(*rpc.QueryExecuteReply)
 	if !isQuery {
-		r.decoded.Put(&e.reply[0], new(*reply))
 		r.last.put(e)
 		return nil
 	}
@@ -225,6 +237,11 @@ func (r *read[Req, Resp]) repeatCurrent(ctx context.Context, last *entry) (*Resp
 	if err != nil {
 		return nil, err
 	}
+	if result, ok := any(reply).(*rpc.QueryExecuteReply); ok { // clients take the first instance
+		list := slices.Clone(result.Instances)
+		rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+		result.Instances = list
+	}
 	meta := rpc.MetaOf(reply)
 	meta.FromMemory, meta.Age, meta.LastContact, meta.KnownLeader, meta.NotModified = true, r.seen.age, 0, true, false
 	return reply, nil
@@ -245,9 +262,7 @@ func (r *read[Req, Resp]) recall(ctx context.Context, last *entry) (*Resp, error
 		if err := r.codec.Decode(last.reply, reply); err != nil {
 			return nil, err
 		}
-		if last.renew == nil {
-			r.decoded.Put(&last.reply[0], new(*reply))
-		}
+		r.decoded.Put(&last.reply[0], new(*reply))
 		return reply, nil
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"consul.internal/internal/boottime"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/memo"
+	"consul.internal/model/query"
 	"consul.internal/rpc"
 	"consul.internal/rpc/codec"
 )
@@ -39,7 +40,8 @@ type Replies struct {
 	clock      boottime.Clock
 	codec      *codec.Codec
 	last       store
-	// decoded has recent replies other than those of queries. Their readers share the records, and so the HTTP API's encoding.
+	regexps    query.Regexps
+	// decoded has recent replies. Their readers share the records, and so the HTTP API's encoding.
 	decoded memo.Table[*byte, any]
 
 	ctx    context.Context // canceled by Close
@@ -123,6 +125,9 @@ func serve[Req, Resp any](ctx context.Context, c *Replies, m rpc.Method[Req, Res
 	r := &read[Req, Resp]{
 		Replies: c, method: m, request: *req, key: keyOf(m.Name, *req), token: opts.Token, target: cmp.Or(opts.Datacenter, c.datacenter),
 	}
+	if m.Name == rpc.QueryExecute.Name || m.Name == rpc.CatalogDatacenters.Name { // Consul ignores the header on the other routes
+		r.control = opts.CacheControl
+	}
 	got, err := r.answer(ctx, opts.MinIndex, opts.MaxWait)
 	if err != nil {
 		return err
@@ -131,10 +136,10 @@ func serve[Req, Resp any](ctx context.Context, c *Replies, m rpc.Method[Req, Res
 	return nil
 }
 
-// keyOf returns the key of a request. It ignores the parameters of blocking queries, and the address of the client.
+// keyOf returns the key of a request. It ignores the parameters of blocking queries, Cache-Control, and the address of the client.
 func keyOf[Req any](method string, req Req) key {
 	opts := rpc.ReadOf(&req)
-	opts.MinIndex, opts.MaxWait = 0, 0
+	opts.MinIndex, opts.MaxWait, opts.CacheControl = 0, 0, nil
 	if q, ok := any(&req).(*rpc.QueryExecuteRequest); ok {
 		q.Origin.IP = ""
 	}

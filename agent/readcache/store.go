@@ -36,8 +36,9 @@ type entry struct {
 	confirmed time.Time // when the reply was current
 	rights    rights    // of the token at that time
 	asked     time.Time // when a server was last asked for the whole reply
-	// source has pushed the service at that time, and applied is rpc.InstancesReply.Applied.
+	// source and listed are those of the sighting at that time. The server had applied the log up to applied.
 	source  source
+	listed  uint64
 	applied uint64
 	version string // rpc.ServicesReply.Version
 	// renew repeats the request. It is set only for a prepared query.

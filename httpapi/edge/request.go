@@ -83,6 +83,9 @@ func Target(r *http.Request) rpc.Target {
 func (b *Base) ReadOptions(r *http.Request) (rpc.ReadOptions, error) {
 	cfg := b.Settings()
 	opts := rpc.ReadOptions{Target: Target(r), Filter: Parameter(r, "filter"), Near: Parameter(r, "near"), Cached: Has(r, "cached")}
+	if opts.Cached {
+		opts.CacheControl = rpc.ParseCacheControl(strings.Join(r.Header["Cache-Control"], ","))
+	}
 	if opts.Near == "_agent" {
 		opts.Near = cfg.NodeName
 		if opts.Datacenter != "" && opts.Datacenter != cfg.Datacenter {

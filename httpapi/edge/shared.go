@@ -132,6 +132,7 @@ type ResponseCache[T any] struct {
 type listKey[T any] struct {
 	first, last *T
 	length      int
+	frame       string
 }
 
 type sharedList[T any] struct {
@@ -150,7 +151,12 @@ func (s *ResponseCache[T]) EncodeAs(records []*T, present func([]*T) any) any {
 	if len(records) == 0 {
 		return List(records)
 	}
-	key := listKey[T]{records[0], records[len(records)-1], len(records)}
+	return s.EncodeWithin("", records, present)
+}
+
+// EncodeWithin is like EncodeAs for a response that has more than the records. frame identifies the rest. There must be a record.
+func (s *ResponseCache[T]) EncodeWithin(frame string, records []*T, present func([]*T) any) any {
+	key := listKey[T]{records[0], records[len(records)-1], len(records), frame}
 	if known, ok := s.recent.Get(key); ok && slices.Equal(known.records, records) {
 		return known.encoded
 	}
