@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,17 +15,20 @@ type pipeline struct {
 	guard *Guard
 	pace  pace
 
-	sending sync.Mutex                // orders raft's messages and those of AnnounceCommit
+	// sending orders raft's messages and those of AnnounceCommit. Its holder waits for the network, so a mutex would stop fake time.
+	sending chan struct{}
 	empty   raft.AppendEntriesRequest // the message without entries that would follow the last one
 }
 
 func (p *pipeline) AppendEntries(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	in = p.guard.withoutStaleCommit(in)
 	p.pace.hold(in, &p.guard.logEnd, p.guard.closed)
-	p.sending.Lock()
-	defer p.sending.Unlock()
+	p.sending <- struct{}{}
+	defer p.release()
 	return p.send(in, out)
 }
+
+func (p *pipeline) release() { <-p.sending }
 
 // send passes a message to the follower. The caller holds p.sending.
 func (p *pipeline) send(in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
@@ -51,11 +53,15 @@ func (d *Guard) AnnounceCommit(committed func() (term, index uint64)) {
 	defer d.mu.Unlock()
 	for p := range d.pipelines {
 		announce := func() {
-			defer p.sending.Unlock()
+			defer p.release()
 			p.announce(committed())
 		}
-		if p.sending.TryLock() && !d.cfg.Run(announce) { // a busy follower gets raft's own message
-			p.sending.Unlock()
+		select {
+		case p.sending <- struct{}{}:
+			if !d.cfg.Run(announce) {
+				p.release()
+			}
+		default: // a busy follower gets raft's own message
 		}
 	}
 }

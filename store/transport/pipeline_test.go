@@ -37,7 +37,7 @@ func TestAnnounceCommit(t *testing.T) {
 		g := NewGuard(withStubs(Config{
 			Gate: disklog.NewGate(zap.NewNop()), Outdated: func() bool { return outdated }, Run: func(f func()) bool { f(); return true },
 		}))
-		p := &pipeline{AppendPipeline: wire, guard: g}
+		p := &pipeline{sending: make(chan struct{}, 1), AppendPipeline: wire, guard: g}
 		g.pipelines[p] = struct{}{}
 		entries := []*raft.Log{{Index: 6, Term: 2}, {Index: 7, Term: 3}}
 		if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 5, PrevLogTerm: 2, Entries: entries, LeaderCommitIndex: 5}, nil); err != nil {

@@ -13,7 +13,8 @@ import (
 
 func TestStalledPipelineIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pipeline{AppendPipeline: &fullPipeline{closed: make(chan struct{})}, guard: NewGuard(withStubs(Config{Gate: disklog.NewGate(zap.NewNop())}))}
+		g := NewGuard(withStubs(Config{Gate: disklog.NewGate(zap.NewNop())}))
+		p := pipeline{sending: make(chan struct{}, 1), AppendPipeline: &fullPipeline{closed: make(chan struct{})}, guard: g}
 		if _, err := p.AppendEntries(new(raft.AppendEntriesRequest), nil); !errors.Is(err, raft.ErrPipelineShutdown) {
 			t.Error(err)
 		}

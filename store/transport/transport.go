@@ -312,7 +312,7 @@ func (d *Guard) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress)
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, guard: d}
+	p := &pipeline{sending: make(chan struct{}, 1), AppendPipeline: inner, guard: d}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.pipelinesClosed {
