@@ -3,12 +3,14 @@
 package operations
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -22,7 +24,7 @@ func writes(l *lab) (func(), []operation) {
 	start := func() {
 		client.start(l.joining(3))
 		l.startCluster(leader, follower, third)
-		client.awaitWrites("")
+		client.useFollower()
 		leader.register(0, "x", 80)
 		session = newSession()
 	}
@@ -47,6 +49,23 @@ func writes(l *lab) (func(), []operation) {
 		}),
 		l.timed("event fire", 50, 1, func(int) { client.create(http.MethodPut, "/v1/event/fire/e", "x") }),
 	}, registrations(follower, client))
+}
+
+// useFollower restarts a client agent until it calls a follower. It chooses its server at random, and the leader would save it a hop.
+func (a *agent) useFollower() {
+	for range 20 {
+		a.awaitWrites("")
+		for range 10 { // a follower that has just heard from the leader also reports 0
+			_, header, err := a.try(a.lab.t.Context(), http.MethodGet, "/v1/kv/ready?stale", "")
+			if err == nil && header.Get("X-Consul-Lastcontact") != "0" {
+				return
+			}
+			a.lab.pause(20 * time.Millisecond)
+		}
+		a.stop(syscall.SIGKILL)
+		a.resume()
+	}
+	a.lab.check(errors.New("the client agent always calls the leader"))
 }
 
 func keyWrites(leader, follower, client *agent) []operation {
