@@ -9,7 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"consul.internal/agent/tokens"
+	"consul.internal/checks"
 	"consul.internal/model/catalog"
 	"consul.internal/model/definition"
 )
@@ -22,6 +25,7 @@ type state struct {
 	rand           func(int64) int64
 	changed        func() // called when something must be synchronised; must not block
 	tokens         *tokens.Store
+	log            *zap.Logger
 
 	own *catalog.Service // this server's "consul" service; nil on client agents
 
@@ -131,7 +135,7 @@ type goneCheck struct{ serviceID, token, callerToken string }
 
 func newState(node *catalog.Node, updateInterval time.Duration, rand func(int64) int64, changed func()) *state {
 	return &state{
-		updateInterval: updateInterval, rand: rand, changed: changed, configured: node, node: node, tokens: new(tokens.Store),
+		updateInterval: updateInterval, rand: rand, changed: changed, configured: node, node: node, tokens: new(tokens.Store), log: zap.NewNop(),
 		services: make(map[string]*serviceEntry), checks: make(map[string]*checkEntry), byService: make(map[string]map[string]*checkEntry),
 		goneServices: make(map[string]string), goneChecks: make(map[string]goneCheck),
 		version: 1, defaultsVersion: 1, updated: make(chan struct{}),
@@ -448,11 +452,21 @@ func (s *state) dropCheck(id string) {
 // output alone is delayed by the update interval, unless it is the first output.
 func (s *state) UpdateCheck(id string, status catalog.Status, output string) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	e, ok := s.checks[id]
 	if !ok || s.closed {
+		s.mu.Unlock()
 		return
 	}
+	before, isFirst := e.check, !e.ran
+	s.recordResult(id, e, status, output)
+	s.mu.Unlock()
+	if before.Status != status || (isFirst && status != catalog.Passing) { // a new check is critical before it has failed
+		checks.LogStatus(s.log, id, before.ServiceID, status)
+	}
+}
+
+// recordResult is UpdateCheck for an entry. mu must be held.
+func (s *state) recordResult(id string, e *checkEntry, status catalog.Status, output string) {
 	if s.discardOutput {
 		output = ""
 	}

@@ -51,6 +51,7 @@ func newSyncer(cfg Config, deps Deps) *Syncer {
 	}
 	s.passes.next = newPass()
 	s.state = newState(cfg.node(cfg.NodeMeta), cfg.CheckUpdateInterval, deps.Rand, s.changed)
+	s.state.log = deps.Logger
 	s.state.tokens = deps.Tokens
 	return s
 }

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"consul.internal/checks"
 	"consul.internal/internal/fault"
 	"consul.internal/model/catalog"
 	"consul.internal/model/extcheck"
@@ -122,7 +123,11 @@ func (r *recorder) stored(key extcheck.Key, v verdict) (*catalog.Check, bool) {
 
 // write applies a transaction. It does not retry, because the check's next run writes a new result.
 func (r *recorder) write(ctx context.Context, key extcheck.Key, ops []kv.Op) {
+	before, existed := r.store.State().Inventory(nil).Check(key.Node, key.CheckID)
 	_, err := r.store.Transact(ctx, ops)
+	if c := &ops[0].Check.Check; err == nil && (!existed || before.Status != c.Status) {
+		checks.LogStatus(r.log.With(zap.String("node", key.Node)), c.CheckID, c.ServiceID, c.Status)
+	}
 	switch {
 	case err == nil && len(ops) > 1:
 		r.log.Info("deregistered an external service, because its check has been critical for deregister_critical_service_after",
