@@ -12,6 +12,7 @@ import (
 
 	"consul.internal/agent/usage"
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/failing"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/model/lookups"
 	"consul.internal/steer"
@@ -221,6 +222,17 @@ func (p *packer) pack(nameError bool) (fastpath.Answer, fastpath.Validity, bool)
 		answer.Mark(fastpath.ByClient)
 	}
 	answer.SetLabel(p.s.count.steered.labelOf(&a))
+	if w := p.s.watch(p.live, z, name, &a); failing.Counts(p.q.Type) && w.subject.Object != "" {
+		validity.Watched = uint64(w.key)
+		if w.missing {
+			answer.Mark(fastpath.Missing)
+		}
+		if len(a.Answer) == 0 || a.Rcode != dns.RcodeSuccess {
+			answer.Mark(fastpath.Empty)
+		} else {
+			p.s.failing.Enter(w.key, w.subject, p.q.Type, now)
+		}
+	}
 	return answer, validity, true
 }
 

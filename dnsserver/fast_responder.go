@@ -4,8 +4,11 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/miekg/dns"
+
 	"consul.internal/agent/usage"
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/failing"
 	"consul.internal/dnsserver/fastpath"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/udp"
@@ -112,6 +115,9 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 	rcode := rcodeNameError
 	switch {
 	case e != nil && len(e.Answer()) > 0:
+		if !c.notePacked(q, e) {
+			return 0
+		}
 		a = e.Answer()
 		c.s.deps.Lookups.Touch(usage.Row(e.Row()), lookups.ByDNS, from.addr, c.now)
 		rcode, r.Stale = a.Rcode(), a.Has(fastpath.Stale)
@@ -124,6 +130,7 @@ func (c *responder) answer(i int, msg []byte, from client) int {
 			r.Seed = c.seed(a, q, from)
 		}
 	case absent:
+		c.noteUnpacked(q, from, failing.Missing)
 		r.Stale, r.Scope, r.Label = c.own.Stale, 0, fastpath.Label{}
 		if networks := c.live.zone.Networks(); networks.AnyAway() && q.SubnetBits() > 0 {
 			addr := fastClientOf(q, from)
@@ -177,6 +184,7 @@ func (c *responder) answerOutside(msg []byte, q *fastpath.Query, from client, st
 	if !f.Fits(len(msg), q, r) { // check before the rate limits, or the slow path would count the query again
 		return 0
 	}
+	c.noteUnpacked(q, from, outcomeOf(rcode == dns.RcodeSuccess && f.HasAnswers(), true)) // a deleted zone's names come from outside
 	if rcode == rcodeNameError && c.s.guards.unknownExceeded(&c.live.cfg.Guard, q.Name(), st.trusted, from.addr, c.now) {
 		c.tally.hits++
 		return c.refuse(msg, q, st.guarded, from)

@@ -2,6 +2,7 @@ package dnsserver
 
 import (
 	"cmp"
+	"errors"
 	"net/netip"
 	"time"
 
@@ -9,8 +10,10 @@ import (
 
 	"consul.internal/dnsserver/authdns"
 	"consul.internal/dnsserver/observe"
+	"consul.internal/internal/fault"
 	"consul.internal/internal/metrics"
 	"consul.internal/model/lookups"
+	"consul.internal/view"
 )
 
 // openObserver opens the query log and dnstap according to the configuration.
@@ -57,23 +60,33 @@ func (s *Server) countName(r *dns.Msg, stale bool) {
 	}
 }
 
-// publishAges updates the data-age and lost-datacenter gauges for each datacenter that clients have queried.
+// publishAges registers the data-age and lost-datacenter gauges for each datacenter that clients have queried, and that still exists.
 func (s *Server) publishAges(r *metrics.Registry) {
-	list := []string{""}
-	if s.fast != nil {
-		list = *s.fast.datacenters.Load()
+	each := func(name string, read func(view.State, error) (value float64, known bool)) {
+		r.GaugeSet(name, func() (out []metrics.GaugeSeries) {
+			list := []string{""}
+			if s.fast != nil {
+				list = *s.fast.datacenters.Load()
+			}
+			seen := map[string]bool{}
+			for _, dc := range list {
+				st, err := s.deps.Source.State(s.ctx, dc)
+				dc = cmp.Or(dc, s.live.Load().cfg.Datacenter)
+				if value, known := read(st, err); known && !errors.Is(err, fault.NotFound) && !seen[dc] {
+					out, seen[dc] = append(out, metrics.GaugeSeries{Labels: []metrics.Label{{Name: "datacenter", Value: dc}}, Value: value}), true
+				}
+			}
+			return out
+		})
 	}
-	for _, dc := range list {
-		st, err := s.deps.Source.State(s.ctx, dc)
-		label, lost := metrics.Label{Name: "datacenter", Value: cmp.Or(dc, s.live.Load().cfg.Datacenter)}, 0.0
+	each(metrics.DNSDatacenterLost, func(st view.State, _ error) (float64, bool) {
 		if st.Lost {
-			lost = 1
+			return 1, true
 		}
-		r.Gauge(metrics.DNSDatacenterLost, label).Set(lost)
-		if err == nil { // an error means that the datacenter's view is not loaded yet
-			r.Gauge(metrics.DNSDataAge, label).Set(st.Age.Seconds())
-		}
-	}
+		return 0, true
+	})
+	// An error means that the datacenter's view is not loaded yet.
+	each(metrics.DNSDataAge, func(st view.State, err error) (float64, bool) { return st.Age.Seconds(), err == nil })
 }
 
 // Top returns the n most frequent queries.

@@ -170,6 +170,8 @@ const reverseZone = ".arpa."
 // publish registers the server's metrics.
 func (s *Server) publish(r *metrics.Registry) {
 	s.publishUpstreams(r)
+	s.publishAges(r)
+	s.failing.Publish(r)
 	r.OnCollect(func() {
 		st := s.Stats()
 		r.Counter(metrics.DNSStale).Reach(st.Stale)
@@ -189,7 +191,6 @@ func (s *Server) publish(r *metrics.Registry) {
 		s.count.top.Publish(r)
 		s.count.steered.publish(r)
 		s.live.Load().observer.Publish(r)
-		s.publishAges(r)
 		for code, n := range st.Rcodes {
 			if n > 0 {
 				r.Counter(metrics.DNSResponses, metrics.Label{Name: "rcode", Value: rcodeName(code)}).Reach(n)

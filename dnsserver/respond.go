@@ -213,6 +213,7 @@ func (s *Server) answer(req *request) (r *dns.Msg, stale bool) {
 	a := req.live.zone.AnswerTo(ctx, name, question.Qtype, clientAddr)
 	ctx.Cancel()
 	s.noteLookup(req.from, &a)
+	defer s.noteOutcome(req, name, &a, r)
 	if goesUpstream(name, question.Qtype, &a, req.msg.RecursionDesired) && s.mayAsk(a.Via, req.from) {
 		return r, s.forward(req, r, name, &a, version)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"consul.internal/agent/usage"
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/failing"
 	"consul.internal/dnsserver/limit"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/recurse"
@@ -87,6 +88,7 @@ type Server struct {
 	recursor *recurse.Recursor
 	count    counters
 	history  observe.History
+	failing  *failing.Table
 	timers   timers
 	guards   guards
 	cuts     cutCounts
@@ -147,6 +149,7 @@ func New(cfg Config, deps Deps) (*Server, error) {
 		guards:     newGuards(cfg.CookieSecret),
 		updates:    newUpdates(),
 		notifies:   newNotifies(),
+		failing:    failing.NewTable(),
 		fast:       newFast(deps.Source, deps.Clock),
 		timers:     newTimers(deps.Metrics),
 		queue:      limit.NewQueue[udpQuery](cfg.Limits.UDPInFlight, cfg.Limits.UDPBurst),

@@ -20,7 +20,7 @@ func (s *Server) situation() *situation.Reader {
 		r.Setup = func(context.Context) setupcheck.Facts { return setupcheck.Facts{} }
 	}
 	if d.DNS != nil {
-		r.ParseName, r.Traffic = d.DNS.Parse, d.DNS.Traffic
+		r.ParseName, r.Traffic, r.Failing = d.DNS.Parse, d.DNS.Traffic, d.DNS.Failing
 	}
 	return r
 }

@@ -103,7 +103,8 @@ func (s operatorAPI) drainable(ctx context.Context, dc string, whole bool) error
 		return nil
 	case whole:
 		return fault.Newf(fault.NoLeader, "datacenter %s cannot be drained, because it has no leader or does not answer; "+
-			"failover from other datacenters passes over it already", dc)
+			"failover from other datacenters passes over it already, but its traffic returns with it; "+
+			"to keep a database's writers away, see docs/guides/one-writer.md", dc)
 	}
 	return fault.Newf(fault.NoLeader, "nothing was drained, because datacenter %s has no leader or does not answer, and so cannot store "+
 		`the drain; "consul status" there says what is missing`, dc)

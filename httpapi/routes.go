@@ -17,6 +17,7 @@ import (
 	"consul.internal/httpapi/objects"
 	"consul.internal/httpapi/records"
 	"consul.internal/httpapi/revisions"
+	"consul.internal/httpapi/situation"
 	"consul.internal/internal/fields"
 	"consul.internal/mesh/proxy"
 	"consul.internal/model/arrival"
@@ -45,6 +46,7 @@ func (s *Server) routes() []edge.Route {
 		edge.Get("/v1/agent/health/service/id/", agt.healthByID).Urgently(),
 		edge.Get("/v1/agent/health/service/name/", agt.healthByName).Urgently(),
 		edge.Put("/v1/agent/dns/flush", grd.agentWrite(agt.flushDNS)).Takes(edge.OwnBare("name")),
+		edge.Get(situation.FailingPath, grd.agentRead(s.situation().ServeFailing)).Urgently(),
 		edge.Get("/v1/agent/dns/state", agt.dnsState).Urgently(),
 		edge.Get("/v1/agent/dns/up", agt.dnsUp).Urgently(),
 		edge.Get("/v1/agent/host", grd.operatorRead(agt.host)),

@@ -5,16 +5,48 @@
 groups:
   # Only the leader reports health. These alerts leave out its name, so that they last over an election.
   - name: consul-services
+    interval: 10s
     rules:
+      # The agents that clients ask report this, so scrape all that answer DNS.
+      - alert: ConsulNameFails
+        expr: count by (name) (consul_dns_name_failing)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The clients of {{ $value }} agents get no answer for {{ $labels.name }}"
+          description: "To see why, run on such an agent: consul explain {{ $labels.name }}. To see what has happened, run: consul history -health -since=1h"
+      - alert: ConsulNameGone
+        expr: count by (name) (consul_dns_name_gone)
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients still ask for {{ $labels.name }}, which has been gone for over an hour"
+          description: "To find them, run: consul lookups {{ $labels.name }}"
+      - alert: ConsulTwoPrimaries
+        expr: max by (service, tag) (consul_health_single_instances) > 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} instances of {{ $labels.service }} have the single tag {{ $labels.tag }}"
+          description: "Fence all but one, and remove their tag. consul status names them. See docs/guides/one-writer.md."
       - alert: ConsulServiceDown
         expr: >-
           max by (job, datacenter, service) (consul_health_instances{status="critical"}) > 0
           unless sum by (job, datacenter, service) (consul_health_instances{status=~"passing|warning"}) > 0
+          unless max by (job, datacenter, service) (consul_health_service_covered)
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} has no healthy instance in {{ $labels.datacenter }}"
           description: "To see why, and where its traffic goes, run: consul explain {{ $labels.service }}.service.{{ $labels.datacenter }}.consul"
+      - alert: ConsulServiceFailedOver
+        expr: >-
+          max by (job, datacenter, service) (consul_health_instances{status="critical"}) > 0
+          and max by (job, datacenter, service) (consul_health_service_covered)
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} has no healthy instance in {{ $labels.datacenter }}, and other instances serve its clients"
+          description: "To see where its traffic goes, run there: consul explain {{ $labels.service }}.service.consul"
       - alert: ConsulServiceDegraded
         expr: >-
           max by (job, datacenter, service) (consul_health_instances{status="critical"})
@@ -95,7 +127,7 @@ groups:
           description: "See the leader's log for which ones. Remove their data directory and let them join again."
       - alert: ConsulReplicationBehind
         expr: >-
-          {__name__=~"consul_leader_replication_(config_entries|dns_zones|acl_policies|acl_roles|acl_tokens)_lag"} > 600
+          max by (job, instance) ({__name__=~"consul_leader_replication_(config_entries|dns_zones|acl_policies|acl_roles|acl_tokens)_lag"}) > 600
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: nothing has been copied from the primary datacenter for {{ $value | humanizeDuration }}"

@@ -147,6 +147,7 @@ func All() Contract {
 		HistoryList.Operation(),
 		RemovalFind.Operation(),
 		RemovalMass.Operation(),
+		HealthSingleTags.Operation(),
 		RevisionList.Operation(),
 		RevisionGet.Operation(),
 		RevisionUndo.Operation(),

@@ -42,6 +42,10 @@ type HistoryRequest struct {
 	// Service selects changes to the named service and to the nodes it runs on.
 	Service string
 	Indexes []uint64
+	// Window asks for an Excerpt in place of Changes. Its From is taken from Last. Release 0.8.0 ignores it.
+	Window *history.Window `cbor:",omitempty"`
+	// OnlyHealth leaves out the changes that stay in memory.
+	OnlyHealth bool `cbor:",omitempty"`
 }
 
 // HistoryReply lists changes, newest first.
@@ -51,6 +55,7 @@ type HistoryReply struct {
 	Since   time.Time        // earlier changes may be missing
 	Now     time.Time        // the server's current time
 	Moments []history.Moment // one for each element of HistoryRequest.Indexes
+	Excerpt *history.Excerpt `cbor:",omitempty"`
 }
 
 // KeyFindRequest looks up the given Keys or, if there are none, searches the keys under Prefix.

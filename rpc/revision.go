@@ -21,6 +21,7 @@ var (
 type RevisionListRequest struct {
 	ReadOptions
 	Since  time.Duration
+	Until  time.Time `cbor:",omitzero"` // release 0.8.0 ignores it
 	Kind   history.Kind
 	Search string // a part of a name
 	Limit  int    // at most MaxListed

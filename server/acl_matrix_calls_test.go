@@ -108,7 +108,7 @@ func confEntry(kind, name string) *configentry.Entry {
 	case "terminating-gateway":
 		e.Body.TerminatingGateway = &configentry.TerminatingGateway{}
 	case "traffic-policy":
-		e.Body.TrafficPolicy = &configentry.TrafficPolicy{}
+		e.Body.TrafficPolicy, e.Meta = &configentry.TrafficPolicy{}, map[string]string{configentry.MetaSingle: "primary"}
 	case "proxy-defaults":
 		e.Body.ProxyDefaults = &configentry.ProxyDefaults{}
 	}

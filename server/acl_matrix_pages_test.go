@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
 	"consul.internal/model/history"
 	"consul.internal/rpc"
@@ -38,6 +39,9 @@ func pageCalls() map[string]call {
 		"Removal.Mass": plain(rpc.RemovalMass, func(_ *matrix, s string) *rpc.RemovalMassRequest {
 			return &rpc.RemovalMassRequest{ReadOptions: servertest.Asking(s)}
 		}),
+		"Health.SingleTags": look(rpc.HealthSingleTags, func(_ *matrix, s string) *rpc.SingleTagsRequest {
+			return &rpc.SingleTagsRequest{ReadOptions: servertest.Asking(s)}
+		}, func(_ *matrix, out *rpc.SingleTagsReply) bool { return len(out.Report.Tags) > 0 }),
 		"Status.Primary": plain(rpc.StatusPrimary, func(_ *matrix, s string) *rpc.PrimaryRequest {
 			return &rpc.PrimaryRequest{ReadOptions: servertest.Asking(s)}
 		}),
@@ -55,6 +59,12 @@ func pageCalls() map[string]call {
 		calls["History.List "+string(kind)] = look(rpc.HistoryList, func(_ *matrix, s string) *rpc.HistoryRequest {
 			return &rpc.HistoryRequest{ReadOptions: servertest.Asking(s), Kind: kind, Last: time.Hour}
 		}, func(_ *matrix, out *rpc.HistoryReply) bool { return slices.ContainsFunc(out.Changes, is) })
+	}
+	for _, kind := range []history.Kind{history.Name, history.Leader, history.Datacenter} {
+		calls["History.List "+string(kind)] = look(rpc.HistoryList, func(m *matrix, s string) *rpc.HistoryRequest {
+			m.st.State().History().Observe(history.Change{At: time.Now(), Kind: kind, Name: "x", Service: "web", To: catalog.Critical})
+			return &rpc.HistoryRequest{ReadOptions: servertest.Asking(s), Kind: kind, Last: time.Hour, Window: new(history.Window)}
+		}, func(_ *matrix, out *rpc.HistoryReply) bool { return len(out.Excerpt.Changes) > 0 })
 	}
 	return calls
 }

@@ -62,6 +62,9 @@ func (g *federationGauges) publish(o *condition.Overview) {
 		set(metrics.FederationPath, known, float64(slices.Index(paths, dc.Path)))
 		set(metrics.FederationRTT, dc.RTT != nil, seconds(dc.RTT))
 		set(metrics.FederationNamesAge, dc.NamesAge != nil, seconds(dc.NamesAge))
+		if !known && name != o.Primary {
+			delete(g.labeled, name)
+		}
 	}
 }
 

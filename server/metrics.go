@@ -26,6 +26,7 @@ func (s *Server) PublishMetrics(r *metrics.Registry) {
 	r.OnCollect(func() { s.Zones.PublishSecondaries(r, dc) })
 	r.OnCollect(s.keyCount(r, dc))
 	s.publishHealth(r, dc)
+	s.publishSingleTags(r)
 	s.publishDisconnected(r, dc)
 	federation := &federationGauges{r: r, labeled: map[string]bool{}}
 	r.OnCollect(func() { federation.publish(s.localOverview()) })

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"consul.internal/internal/cpu"
 	"consul.internal/model/catalog"
 	"consul.internal/model/catalog/summary"
-	"consul.internal/model/generic"
 	"consul.internal/model/history"
 	"consul.internal/model/kv"
 	"consul.internal/rpc"
@@ -74,69 +72,6 @@ func readableSummary(all summary.Catalog, v *authz.Filter) summary.Catalog {
 		}
 	}
 	return all.Readable(readable(acl.Service), readable(acl.Node))
-}
-
-// history lists recent changes. Neither history nor keyFind reports that ACLs filtered out results, since searches could then be
-// used to guess hidden names.
-func (s *Server) history(ctx context.Context, in *rpc.HistoryRequest) (*rpc.HistoryReply, error) {
-	out := &rpc.HistoryReply{Now: time.Now()}
-	opts := in.ReadOptions
-	opts.MinIndex = 0
-	return out, s.Read(ctx, &opts, &out.ReadMeta, func(_ memdb.WatchSet, v *authz.Filter) (uint64, error) {
-		log := s.Store.State().History()
-		out.Moments = nil
-		for _, index := range in.Indexes[:min(len(in.Indexes), rpc.MaxListed)] {
-			out.Moments = append(out.Moments, log.When(index))
-		}
-		if in.Last <= 0 {
-			return 0, nil
-		}
-		hosts := map[string]bool{}
-		if in.Service != "" {
-			_, instances := s.Store.State().CatalogService(nil, in.Service, false)
-			for _, i := range instances {
-				hosts[i.Node.Name] = hosts[i.Node.Name] || v.Instance(i)
-			}
-		}
-		search := strings.ToLower(in.Search)
-		found := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
-		out.Changes, out.Since = log.List(in.Kind, rpc.MaxListed, func(c *history.Change) bool {
-			if out.Now.Sub(c.At) > in.Last {
-				return false
-			}
-			ofNode := in.Node == "" || catalog.EqualFold(c.Node, in.Node)
-			ofService := in.Service == "" || catalog.EqualFold(c.Service, in.Service) || (c.Service == "" && hosts[c.Node])
-			return ofNode && ofService && slices.ContainsFunc([]string{c.Name, c.Service, c.Node, c.ID}, found) && s.mayReadChange(v, c)
-		})
-		if !v.Authorizer.Allowed(acl.ACL, "", acl.Read) {
-			// v.Authorizer is asked directly, so that an ACL dry run does not report this as a denial.
-			for i, c := range out.Changes {
-				out.Changes[i] = c.By("")
-			}
-		}
-		return 0, nil
-	})
-}
-
-// mayReadChange reports whether the token is allowed to list the object that c refers to.
-func (s *Server) mayReadChange(v *authz.Filter, c *history.Change) bool {
-	switch c.Kind {
-	case history.Check, history.Instance, history.Node:
-		return v.MayRead(acl.Node, c.Node) && (c.Service == "" || v.MayRead(acl.Service, c.Service))
-	case history.Key:
-		return v.MayRead(acl.Key, c.Name) && s.NewChangeAuthorizer(v).List(c.Name) == nil
-	case history.Session:
-		return v.MayRead(acl.Session, c.Node)
-	case history.Config:
-		return v.Has(authz.ConfigRead(c.ID, c.Name))
-	case history.Object:
-		return slices.Contains(generic.Kinds(), c.ID) && v.Authorizer.Allowed(acl.Operator, "", acl.Read)
-	case history.Drain:
-		return v.MayRead(acl.Operator, "")
-	case history.Query:
-		return v.MayRead(acl.Query, c.Name)
-	}
-	return v.MayRead(acl.ACL, "")
 }
 
 // maxCounted bounds the work of countBelow. After this many keys, the remaining folders get no count.

@@ -104,6 +104,7 @@ func (s *Server) registerHandlers() {
 	backend.Handle(s.Backend, rpc.CatalogAssignVirtual, s.catalogAssignVirtual)
 	backend.Handle(s.Backend, rpc.RemovalFind, s.removalFind)
 	backend.Handle(s.Backend, rpc.RemovalMass, s.removalMass)
+	backend.Handle(s.Backend, rpc.HealthSingleTags, s.healthSingleTags)
 	backend.Handle(s.Backend, rpc.OperatorUsage, s.operatorUsage)
 	backend.Handle(s.Backend, rpc.HealthService, s.healthService)
 	backend.Handle(s.Backend, rpc.HealthNode, s.healthNode)

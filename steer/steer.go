@@ -52,6 +52,11 @@ type Choice struct {
 	openLost bool   // under ResortBelow: the instances are the last known ones of a lost datacenter
 }
 
+// HasRegistered reports whether any instance matches the name, healthy or not.
+func (c *Choice) HasRegistered() bool {
+	return slices.ContainsFunc(c.Targets, func(t Target) bool { return len(t.Instances)+len(t.Others) > 0 })
+}
+
 // Resort is a fallback tier: it says which class of instances gets the traffic. A tier is used only if no target has an instance in
 // an earlier tier.
 type Resort uint8

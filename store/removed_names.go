@@ -11,7 +11,7 @@ import (
 	"consul.internal/internal/sleep"
 )
 
-// removalsPause is the time between two writes of the removed names.
+// removalsPause is the time between two writes of the removed names, or of the record of health.
 const removalsPause = 2 * time.Second
 
 // loadRemovals restores the removed names after the replay, which does not record removals. Raft must not be running yet.
@@ -30,21 +30,31 @@ func (s *Store) loadRemovals() {
 
 // saveRemovals keeps the files of the removed names up to date until raft has stopped.
 func (s *Store) saveRemovals() {
-	removals, files, failing := s.state.History().Removals(), removalFiles{dir: s.cfg.DataDir}, false
-	for stopped := false; !stopped; {
+	removals, files := s.state.History().Removals(), removalFiles{dir: s.cfg.DataDir}
+	s.keepSaved("the recently removed names", files.path(), removals.Changed(), func(last bool) error {
+		if last && len(removals.Changed()) == 0 && files.edits == 0 {
+			return nil
+		}
+		if last {
+			files.size = 0 // a release without the journal may open the directory next
+		}
+		return files.write(removals.Save())
+	})
+}
+
+// keepSaved calls save after each change, at most every removalsPause, and a last time when raft has stopped.
+func (s *Store) keepSaved(what, path string, changed <-chan struct{}, save func(last bool) error) {
+	for stopped, failing := false, false; !stopped; {
 		select {
-		case <-removals.Changed():
+		case <-changed:
 		case <-durable.RetryTimer(failing):
 		case <-s.stopped:
-			if stopped = true; len(removals.Changed()) == 0 && files.edits == 0 {
-				return
-			}
-			files.size = 0 // release 0.7.0 reads no journal
+			stopped = true
 		}
-		err := files.write(removals.Save())
+		err := save(stopped)
 		if err != nil && !failing {
-			s.logger.Warn("could not save the recently removed names, so a restart makes this server forget them; check the disk of data_dir",
-				zap.String("file", files.path()), zap.Error(err))
+			s.logger.Warn("could not save "+what+", so a restart makes this server forget them; check the disk of data_dir",
+				zap.String("file", path), zap.Error(err))
 		}
 		failing = err != nil
 		sleep.For(s.ctx, removalsPause)

@@ -245,12 +245,16 @@ func (s *Store) Open(ctx context.Context) (err error) {
 		logger: s.logger, gate: s.gate, run: s.tasks.Go, closing: s.ctx.Done(),
 		faults: s.cfg.DiskFaults, metrics: s.deps.Metrics, truncated: s.onTruncated, emptied: s.noteEmptied,
 	}
+	journal := s.openHealthJournal()
 	known, err := s.disk.open(ctx)
 	if err == nil {
 		err = s.bootstrapper.load(s.disk.dir)
 	}
 	f := raftDeps{disk: s.disk, rc: rc, transport: d}
 	s.tasks.Go(s.saveRemovals)
+	if err == nil || disklog.IsDamage(err) { // otherwise another process may own the directory
+		s.tasks.Go(func() { s.keepSaved("the latest changes of health", journal.path, journal.log.Changed(), journal.save) })
+	}
 	if err == nil {
 		s.loadRemovals()
 		return s.startUnlessRecovering(ctx, f.withDisk(s.disk), known)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"consul.internal/internal/fault"
 	"consul.internal/model/lookups"
 )
 
@@ -77,4 +78,19 @@ func (m *Mirror) Presence(name string) lookups.Presence {
 		return lookups.Unsure
 	}
 	return lookups.Missing
+}
+
+// ErrNoCopy means that a lookup in a full copy cannot tell whether a service exists.
+var ErrNoCopy = fault.Newf(fault.Unavailable, "this server has no full copy of the datacenter")
+
+// Copied returns a service from the full copy, and subscribes to nothing. Its state is stale while the datacenter is cut off. ok is false
+// if the mirror has no complete copy, or knows that the copy is behind.
+func (m *Mirror) Copied(name string) (_ *Service, _ State, ok bool) {
+	st := m.judged(m.freshness(), nil)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if f := &m.full; f.proof == nil || f.former.Load() || (f.state != FullCurrent && !st.Stale) {
+		return nil, st, false
+	}
+	return m.full.content(ServiceSubject(name)).service, st, true
 }

@@ -20,11 +20,14 @@ func (n *Name) InCatalog() (name lookups.Name, ok bool) {
 	case Query:
 		name.Kind = lookups.Query
 	}
-	if n.Datacenter == labelAny || n.Datacenter == labelAll {
+	if n.SpansDatacenters() {
 		name.Datacenter = lookups.Any
 	}
 	return name, name.Kind != 0
 }
+
+// SpansDatacenters reports whether n has "any" or "all" in place of a datacenter.
+func (n *Name) SpansDatacenters() bool { return n.Datacenter == labelAny || n.Datacenter == labelAll }
 
 // asked returns the current name, which must belong to the catalog.
 func (q *query) asked() lookups.Name {

@@ -70,10 +70,10 @@ func (q *query) prepared() Reply {
 	if res.Service != "" { // otherwise the name is only the parent of a query
 		q.setHits(res.Executed.Hits(q.asked(), lookups.NameOf(lookups.Service, res.Datacenter, res.Service)))
 	}
+	q.result = &res
 	if len(res.Instances) == 0 {
 		return q.noResult(&res)
 	}
-	q.result = &res
 	if res.Candidates == nil {
 		return q.answerFrom(steer.Target{Datacenter: res.Datacenter, Instances: res.Instances})
 	}

@@ -140,6 +140,9 @@ type Reply struct {
 	// answer.
 	Ownless bool
 
+	// Executed is the result of the prepared query that the name asks for, if any.
+	Executed *Result
+
 	// Hits says which names the query has used. Only prepared queries and failures have a second one.
 	Hits [2]lookups.Hit
 
@@ -155,6 +158,17 @@ type Origins struct {
 // Answer builds the reply to a class IN query for a parsed name.
 func (z *Zone) Answer(ctx context.Context, name Name, qtype uint16) Reply {
 	return z.AnswerTo(ctx, name, qtype, netip.Addr{})
+}
+
+// HasRegistered reports whether the name has a record, or leads to any instance or node, healthy or not.
+func (r *Reply) HasRegistered() bool {
+	switch {
+	case r.Own != nil:
+		return len(r.Own.Match.Sets) > 0
+	case len(r.Choice.Targets) > 0:
+		return r.Choice.HasRegistered()
+	}
+	return r.Hits[0].Presence == lookups.Found
 }
 
 // AnswerTo is like Answer but also takes the client's address, which prepared queries may use.
@@ -185,6 +199,7 @@ func (z *Zone) run(ctx context.Context, q *query) Reply {
 	r.Authoritative = q.own == nil || !q.own.Referral // set on failures too, since the name is in this server's zone
 	r.Stale, r.Limited, r.Choice = q.stale, q.limit > 0, q.choice
 	r.NeedsAll, r.Hits = q.whole || r.Stored(), q.hitsOf(&r)
+	r.Executed = q.result
 	r.Sticky, r.ByLocality, r.Until, r.Draw, r.Source = q.sticky, q.byLocality, q.choice.Until, q.draw, q.source
 	return r
 }

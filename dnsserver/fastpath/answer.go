@@ -149,6 +149,8 @@ const (
 	// Query.LocalKey.
 	ByLocality
 	Uncounted // no limit on the number of records, only on the message size
+	Empty     // the answer section has no records
+	Missing   // the name has no instance or record
 )
 
 // Mark adds m to the answer's marks. Call it only before the answer is in use.

@@ -22,6 +22,7 @@ type Validity struct {
 	Dependencies []Dependency
 	Expires      time.Duration // when the answer must be packed again, on a clock of the caller's choice
 	Row          uint32        // where the caller records the lookups of the answer
+	Watched      uint64        // the caller's key for the name, or 0
 }
 
 // Entry is a query with its packed answer. It is immutable.
@@ -30,6 +31,7 @@ type Validity struct {
 // and the answer, so looking up an entry that is not in the CPU cache stalls on memory only once.
 type Entry struct {
 	hash    uint64
+	watched uint64
 	expires time.Duration
 	size    uint32 // size of the whole block in bytes
 	keyAt   uint16 // offset of the key, which follows the dependencies
@@ -55,7 +57,7 @@ func newEntry(hash uint64, key, answer []byte, m Validity) (*Entry, error) {
 	}
 	block := make([]uint64, (size+word-1)/word) // pointer-free and suitably aligned for Entry
 	e := (*Entry)(unsafe.Pointer(unsafe.SliceData(block)))
-	*e = Entry{hash: hash, expires: m.Expires, size: uint32(size), keyAt: uint16(keyAt), keyLen: uint16(len(key)), row: m.Row}
+	*e = Entry{hash: hash, watched: m.Watched, expires: m.Expires, size: uint32(size), keyAt: uint16(keyAt), keyLen: uint16(len(key)), row: m.Row}
 	copy(e.Dependencies(), m.Dependencies)
 	copy(e.key(), key)
 	copy(e.Answer(), answer)
@@ -78,6 +80,9 @@ func (e *Entry) Dependencies() []Dependency {
 
 // Expires returns when the answer must be packed again, on the clock of Validity.Expires.
 func (e *Entry) Expires() time.Duration { return e.expires }
+
+// Watched returns Validity.Watched.
+func (e *Entry) Watched() uint64 { return e.watched }
 
 // Row returns Validity.Row.
 func (e *Entry) Row() uint32 { return e.row }

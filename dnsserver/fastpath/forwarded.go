@@ -66,3 +66,6 @@ func (q *Query) isEcho(options []byte) bool {
 	got, asked := options[optionHead:], q.SubnetOption()
 	return bytes.Equal(got[:subnetHead-1], asked[:subnetHead-1]) && bytes.Equal(got[subnetHead:], asked[subnetHead:])
 }
+
+// HasAnswers reports whether the answer section holds a record.
+func (f UpstreamAnswer) HasAnswers() bool { return f.count(answerCount) > 0 }

@@ -48,7 +48,7 @@ func classOf(operation string) class {
 
 	case rpc.CatalogRegister.Name, rpc.CatalogDeregister.Name, rpc.CatalogHeartbeat.Name, rpc.CatalogOverview.Name,
 		rpc.CatalogSummary.Name, rpc.CatalogAssignVirtual.Name, rpc.CoordinateUpdate.Name, rpc.HistoryList.Name,
-		rpc.ExternalStatus.Name, rpc.EventFire.Name, rpc.RemovalFind.Name, rpc.RemovalMass.Name,
+		rpc.ExternalStatus.Name, rpc.EventFire.Name, rpc.RemovalFind.Name, rpc.RemovalMass.Name, rpc.HealthSingleTags.Name,
 		rpc.KeyApply.Name, rpc.KeyGet.Name, rpc.KeyList.Name, rpc.KeyNames.Name, rpc.KeyFind.Name, rpc.TxnApply.Name,
 		rpc.TxnRead.Name,
 		rpc.SessionCreate.Name, rpc.SessionDestroy.Name, rpc.SessionRenew.Name, rpc.SessionGet.Name, rpc.SessionList.Name,

@@ -11,6 +11,7 @@ import (
 
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/failing"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/httpapi/edge"
 )
@@ -29,6 +30,7 @@ type Server interface {
 type Counters interface {
 	Top(n int) observe.Summary
 	Traffic() observe.Traffic
+	Failing() []failing.Name
 }
 
 const (

@@ -15,6 +15,7 @@ import (
 
 	"consul.internal/dnsserver"
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/failing"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/httpapi/edge"
 	"consul.internal/model/catalog"
@@ -34,6 +35,8 @@ func (echo) Message(q []byte, from netip.Addr) ([]byte, uint32) {
 }
 
 func (echo) Traffic() observe.Traffic { return nil }
+
+func (echo) Failing() []failing.Name { return nil }
 
 func (echo) Top(n int) observe.Summary {
 	return observe.Summary{Questions: uint64(n), Names: []observe.Count{}}

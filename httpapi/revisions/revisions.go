@@ -42,6 +42,9 @@ func (h handlers) list(w http.ResponseWriter, r *http.Request) (any, error) {
 	if in.Limit, err = strconv.Atoi(cmp.Or(q.Get("limit"), "0")); err != nil || in.Limit < 0 || in.Limit > rpc.MaxListed {
 		return nil, edge.BadRequest(fmt.Sprintf("limit is %.40q: give a number from 1 to %d", q.Get("limit"), rpc.MaxListed))
 	}
+	if q.Has("health") || q.Has("until") || q.Has("at") || in.Kind.IsHealth() {
+		return h.timeline(w, r, in)
+	}
 	out, err := rpc.Call(r.Context(), h.Caller, rpc.RevisionList, in)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"consul.internal/acl"
 	"consul.internal/agent/sources"
+	"consul.internal/dnsserver/failing"
 	"consul.internal/dnsserver/readiness"
 	"consul.internal/dnsserver/recurse"
 	"consul.internal/httpapi/dns"
@@ -79,6 +80,10 @@ func Components() []Component {
 		{Source: Leader, topic: "external", What: "the external checks", read: (*reportBuilder).external,
 			Path: "/v1/operator/external-checks", New: func() condition.Reporter { return new(rpc.ExternalStatusReply) }},
 		{Source: Machine, topic: "dns", What: "DNS", title: "This agent has no current answers", read: (*reportBuilder).answers, everyName: true},
+		{Source: Machine, topic: "names", What: "the failing names", title: "Clients get no answer", read: (*reportBuilder).failingNames,
+			Path: FailingPath, New: func() condition.Reporter { return new(failing.Report) }},
+		{Source: Any, topic: "single", What: "the single tags", title: "A service has two primaries", read: (*reportBuilder).singleTags,
+			Path: SingleTagsPath, New: func() condition.Reporter { return new(condition.SingleTags) }},
 		{Source: Machine, topic: "dns", What: "the load of DNS", title: "This agent falls behind its DNS queries",
 			read: (*reportBuilder).overload},
 		{Source: Machine, topic: "gossip", What: "the gossip key", read: (*reportBuilder).exposure},
@@ -139,7 +144,11 @@ func (r *reportBuilder) readComponent(ctx context.Context, c Component) {
 		case found.Severity == condition.Unknown: // a component that has answered in part does not change the exit code
 			found.Severity = condition.Advice
 		}
-		r.add(Finding{problem: found.Problem, Title: title, Text: found.Text, Since: found.Since})
+		f := Finding{problem: found.Problem, Title: title, Text: found.Text, Since: found.Since}
+		if found.Code == condition.TwoPrimaries.Code {
+			f.Subject = phrase(found.Subjects)
+		}
+		r.add(f)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"consul.internal/acl"
 	"consul.internal/agent/sources"
 	"consul.internal/dnsserver/authdns"
+	"consul.internal/dnsserver/failing"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/dnsserver/readiness"
 	"consul.internal/federation/setupcheck"
@@ -56,6 +57,7 @@ type Reader struct {
 	Exposure      func() condition.List          // nil if nothing is reported
 	Shortages     func() condition.List          // nil if nothing is reported
 	CPU           *cpu.Limiter                   // nil if nothing is limited
+	Failing       func() []failing.Name          // nil if DNS is off
 	Traffic       func() observe.Traffic         // nil if DNS is off
 	Configuration func() condition.Configuration // nil if the agent has no command line
 }
@@ -97,7 +99,7 @@ func (rd *Reader) Routes() []edge.Route {
 	}
 	return []edge.Route{
 		edge.Get(Path, serve).Urgently(), edge.Get(ProbePath, serve).Urgently(), edge.Get(NamePath, serve).Urgently(),
-		edge.Get(SetupPath, rd.serveSetup).Urgently(),
+		edge.Get(SetupPath, rd.serveSetup).Urgently(), edge.Get(SingleTagsPath, rd.serveSingleTags),
 	}
 }
 

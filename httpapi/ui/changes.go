@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"consul.internal/acl"
+	"consul.internal/httpapi/revisions"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/warning"
 	"consul.internal/model/history"
@@ -19,27 +20,65 @@ type changesData struct {
 	Spans, Kinds []choice
 	Span         string // the chosen one of Spans
 	Rows         []changeRow
-	Since        time.Time // start of the recorded history; zero if it covers the whole requested period
+	Since        time.Time // start of the changes in memory; zero if they cover the whole requested period
 	Tokens       bool      // the reader may see which tokens made the changes
 	Notes        warning.List
 	Machines     machineFold
+	At           time.Time // the chosen moment, or zero
+	Failing      []history.FailureEntry
+	Gaps         []history.Gap
 }
 
 // read fetches the change history. If d.Tokens is set, it tries the leader first, because only the leader knows which token made
 // each change. In all other cases, and as a fallback, any server answers.
-func (d *changesData) read(c *call, pg *page, in rpc.HistoryRequest) (*rpc.HistoryReply, error) {
+func (d *changesData) read(c *call, pg *page, s revisions.Selection) (*revisions.Timeline, error) {
 	if d.Tokens && !c.lacksLeader() {
 		ctx, cancel := rpc.WithTimeout(c.r.Context(), probeTimeout)
 		defer cancel()
-		in.ReadOptions = c.current()
-		if out, err := rpc.Call(ctx, c.Caller, rpc.HistoryList, new(in)); err == nil {
+		s.ReadOptions = c.current()
+		if out, err := revisions.ReadTimeline(ctx, c.Caller, s); err == nil && out.Unread == nil && ctx.Err() == nil {
 			return out, nil
 		}
 	}
-	in.ReadOptions = c.options()
-	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.HistoryList, &in)
+	s.ReadOptions = c.options()
+	out, err := revisions.ReadTimeline(c.r.Context(), c.Caller, s)
 	pg.Leaderless = err == nil && out.Consistency == rpc.Stale && !out.KnownLeader
 	return out, err
+}
+
+// momentOf returns the time in the parameter "at", or zero. The script adds the browser's offset from UTC to what was typed.
+func momentOf(c *call) (time.Time, error) {
+	text := c.q.Get("at")
+	for _, layout := range []string{"2006-01-02T15:04Z07:00", time.RFC3339} {
+		if at, err := time.Parse(layout, text+cmp.Or(c.q.Get("zone"), "Z")); err == nil {
+			return at, revisions.Selection{At: at}.CheckTimes()
+		}
+	}
+	if text != "" {
+		return time.Time{}, fault.Newf(fault.Invalid, "The parameter \"at\" must be a time such as 2026-03-01T14:02.")
+	}
+	return time.Time{}, nil
+}
+
+// addRecord takes the failures and the gaps from what the server has answered.
+func (d *changesData) addRecord(t *revisions.Timeline) {
+	const maxGaps = 5
+	d.Notes = t.Warnings
+	if t.Unread != nil {
+		d.Notes.Addf("DNS zones and earlier changes are missing, because the history could not be read: %v", t.Unread)
+	}
+	if t.Excerpt == nil {
+		d.Notes.Addf("the server that has answered keeps no record of health, so it lists only what has changed since its start; upgrade it")
+		d.At = time.Time{}
+		return
+	}
+	d.Gaps = t.Excerpt.Gaps[:min(len(t.Excerpt.Gaps), maxGaps)]
+	if t.Excerpt.More {
+		d.Notes.Addf("only %d changes are listed; choose a time, a kind or a name", rpc.MaxListed)
+	}
+	for _, f := range t.Excerpt.Failures {
+		d.Failing = append(d.Failing, f.AsEntry())
+	}
 }
 
 type changeRow struct {
@@ -57,7 +96,7 @@ func (r changeRow) isInvitation() bool {
 }
 
 func (r changeRow) isUnnamedCheck() bool {
-	return r.Kind == history.Check && hasDefaultName(r.Name, r.Service)
+	return r.Kind == history.Check && history.HasDefaultName(r.Name, r.Service)
 }
 
 // Noun returns the kind of object that changed.
@@ -100,6 +139,14 @@ func (r changeRow) Did() string {
 	return cmp.Or(map[string]string{history.Created: "enrolled", history.Deleted: "revoked"}[r.Verb], r.Verb)
 }
 
+// Observed describes the new state of a name, a leader or a datacenter, and is empty for other changes.
+func (r changeRow) Observed() string {
+	if !r.Kind.IsObserved() {
+		return ""
+	}
+	return r.AsEntry().State()
+}
+
 // Token returns the beginning of the accessor ID of the token that made the change.
 func (r changeRow) Token() string { return shortAccessor(r.Accessor) }
 
@@ -123,30 +170,36 @@ func changes(c *call, pg *page) error {
 		filters: filtersOf(c),
 		Spans:   choices(span, "10m", "last 10 minutes", "1h", "last hour", "24h", "last day", "168h", "last week", "720h", "last 30 days"),
 		Kinds: choices(kind, "", "everything", "check", "checks", "instance",
-			"instances", "node", "nodes", "key", "keys", "session", "sessions",
+			"instances", "node", "nodes", "name", "names", "leader", "leaders", "datacenter", "datacenters",
+			"key", "keys", "session", "sessions",
 			"config", "config entries, intentions", "query", "queries", "drain", "drains",
 			"zone", "DNS zones", "record", "DNS records", "tsig-key", "TSIG keys", "object", "machines, invitations",
 			"token", "tokens", "policy", "policies", "role", "roles"),
 	}
 	pg.Data = d
 	d.Tokens = c.Settings().ACLs && c.allowed(acl.ACL, "", acl.Read)
-	out, err := d.read(c, pg, rpc.HistoryRequest{
-		Last: last, Kind: history.Kind(kind),
-		Search: d.Search, Service: c.q.Get("service"), Node: c.q.Get("node"),
+	if d.At, err = momentOf(c); err != nil {
+		return err
+	}
+	out, err := d.read(c, pg, revisions.Selection{
+		Last: last, At: d.At, Kind: history.Kind(kind), Search: d.Search, Service: c.q.Get("service"), Node: c.q.Get("node"),
 	})
 	if err != nil {
 		return err
 	}
-	if out.Now.Sub(out.Since) < last {
+	if from := cmp.Or(d.At, out.Now.Add(-last)); out.Since.After(from) && (out.Excerpt == nil || !history.Kind(kind).IsHealth()) {
 		d.Since = out.Since
 	}
-	rows, lasting := d.readRevisions(c, last, history.Kind(kind))
-	for _, change := range out.Changes {
-		if !lasting || !change.Lasting {
-			rows = append(rows, changeRow{Change: change})
+	d.addRecord(out)
+	var rows []changeRow
+	for _, r := range out.Rows {
+		row := changeRow{Change: r.Change}
+		if e := r.Revision; e != nil {
+			row.Revision, row.Author, row.Undoes = e.ID.String(), e.Author, e.Undoes.Number != 0
+			row.Undoable = e.Versioned && e.Author.Via != history.ViaServers // the servers need what they create, such as built-in policies
 		}
+		rows = append(rows, row)
 	}
-	slices.SortStableFunc(rows, func(a, b changeRow) int { return b.At.Compare(a.At) })
 	nameTokens(rows)
 	if d.Search+c.q.Get("service")+c.q.Get("node") == "" && kind == "" {
 		rows = foldEnrolments(rows)
@@ -189,7 +242,7 @@ func (c *call) changeLink(change *history.Change) string {
 		return ""
 	}
 	switch change.Kind {
-	case history.TSIGKey:
+	case history.TSIGKey, history.Leader, history.Datacenter:
 		return ""
 	case history.Zone, history.Record:
 		return c.link(c.dc, "zones", change.Name)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	failingnames "consul.internal/dnsserver/failing"
 	"consul.internal/dnsserver/observe"
 	"consul.internal/httpapi/edge"
 	"consul.internal/internal/fault"
@@ -86,6 +87,8 @@ func (w *namesWorld) Call(ctx context.Context, method string, in, out any) error
 	}
 	return nil
 }
+
+func (*namesWorld) Failing() []failingnames.Name { return nil }
 
 func (w *namesWorld) Top(n int) (s observe.Summary) {
 	for range n {

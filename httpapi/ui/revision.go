@@ -2,36 +2,10 @@ package ui
 
 import (
 	"cmp"
-	"slices"
-	"time"
 
 	"consul.internal/model/history"
 	"consul.internal/rpc"
 )
-
-// readRevisions returns the rows that come from the lasting history. If ok is false, the page shows only the server's in-memory history.
-func (d *changesData) readRevisions(c *call, last time.Duration, kind history.Kind) (rows []changeRow, ok bool) {
-	if c.q.Get("service")+c.q.Get("node") != "" || (kind != "" && !slices.Contains(history.LastingKinds(), kind)) {
-		return nil, false
-	}
-	in := &rpc.RevisionListRequest{ReadOptions: c.options(), Since: last, Kind: kind, Search: d.Search}
-	out, err := rpc.Call(c.r.Context(), c.Caller, rpc.RevisionList, in)
-	if err != nil {
-		d.Notes.Addf("DNS zones and earlier changes are missing, because the history could not be read: %v", err)
-		return nil, false
-	}
-	d.Notes = out.Warnings
-	for _, e := range out.Entries {
-		change := &history.Change{
-			At: e.Time, Kind: e.Kind, Verb: e.Verb, ID: e.Object, Name: e.Name, Detail: e.Detail, Accessor: e.Author.Accessor,
-		}
-		undoable := e.Versioned && e.Author.Via != history.ViaServers // the servers need what they create, such as built-in policies
-		rows = append(rows, changeRow{
-			Change: change, Revision: e.ID.String(), Author: e.Author, Undoable: undoable, Undoes: e.Undoes.Number != 0,
-		})
-	}
-	return rows, true
-}
 
 type revisionData struct {
 	history.Comparison

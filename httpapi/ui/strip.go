@@ -57,6 +57,9 @@ func (h lastHour) strip(checks []*catalog.Check, applies func(*history.Change) b
 	status, count := map[[2]string]catalog.Status{}, map[catalog.Status]int{}
 	set := func(node, id string, to catalog.Status) {
 		k := [2]string{node, id}
+		if to == history.Flapping {
+			to = catalog.Warning
+		}
 		if to == catalog.Critical {
 			to = summary.OfCheck(&catalog.Check{CheckID: id, Status: to})
 		}

@@ -1,14 +1,14 @@
 package ui
 
-import "strings"
+import (
+	"strings"
 
-// hasDefaultName reports whether a check has the name that the agent gives to an unnamed check of the service. That name only
-// repeats the service.
-func hasDefaultName(check, service string) bool { return check == "Service '"+service+"' check" }
+	"consul.internal/model/history"
+)
 
 // checkTitle returns a heading for a service's check, as in "Check “disk” of web".
 func checkTitle(check, service string) string {
-	if hasDefaultName(check, service) {
+	if history.HasDefaultName(check, service) {
 		return "Check of " + shorten(service, shortText)
 	}
 	return "Check “" + shorten(check, shortText) + "” of " + shorten(service, shortText)

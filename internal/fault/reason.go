@@ -28,6 +28,8 @@ const (
 	MissingPermission Reason = "missing-permission"
 	// UnconfirmedWrite means that the leader was lost or failed during a write, which may or may not have taken effect.
 	UnconfirmedWrite Reason = "unconfirmed-write"
+	// PrimaryUnreachable means that a write has found no path to the primary datacenter.
+	PrimaryUnreachable Reason = "primary-unreachable"
 	// UnknownQuery means that the prepared query does not exist.
 	UnknownQuery Reason = "unknown-query"
 	// UnknownOperation means that the server's release does not support the RPC.

@@ -31,8 +31,9 @@ func (r *Registry) PrometheusText() []byte {
 	kinds := map[string]kind{}
 	var name, nameOf string
 	for _, s := range r.visible() {
-		// Gauges go stale without updates, whereas cumulative values stay valid.
-		if s.kind == gauge && (s.expired(now, r.retention) || s.unset()) {
+		// Gauges go stale without updates, whereas cumulative values stay valid, unless their raft peer may have departed.
+		ofPeer := len(s.labels) > 0 && s.labels[0].Name == "peer_id"
+		if (s.kind == gauge && s.unset()) || ((s.kind == gauge || ofPeer) && s.expired(now, r.retention)) {
 			continue
 		}
 		if s.name != nameOf { // the series are sorted by name

@@ -3,7 +3,8 @@ package condition
 func servicesGroup() Group {
 	return Group{"Services and steering", []Problem{
 		CheckFails, ManyChecksFail, AgentsUnreachable, ManyAgentsUnreachable, MoreChecksFail, ServiceDown, ServiceDegraded,
-		NodeUnhealthy, BelowThreshold, NodeInMaintenance, ServiceInMaintenance, DrainActive, ServiceVanished, NameRemoved,
+		NodeUnhealthy, BelowThreshold, NodeInMaintenance, ServiceInMaintenance, DrainActive, NameFails, NameGone,
+		TwoPrimaries, SingleTagsUncounted, ServiceVanished, NameRemoved,
 		ServicesRemoved, RecordsRemoved, NameUnanswered, NameUnknown, NodeUnknown, NameNotAService, NameNarrowed, DefaultPolicy,
 		RedirectUnanswered, ChainTooLong, LastResortDeregisters, EntryWaits, SteeredPortFull, SteeredPortCrowded,
 		SteeredPortRefuses, NoChecker, OneChecker,
@@ -77,6 +78,27 @@ var (
 		Code: "drain-active", Topic: "drains", Severity: Advice,
 		Meaning: "A drain keeps instances out of the answers.",
 		Remedy:  do("if the work is done, run: %s", cmd{"consul", "drain", "cancel", "{ID}"}),
+	}
+	NameFails = Problem{
+		Code: "name-fails", Topic: "names", Severity: Down,
+		Meaning: "Clients of this agent keep asking for a name that had an answer, and has none now.",
+		Remedy: do(`"%s" shows the reason, and "%s" shows what has happened`,
+			cmd{"consul", "explain", "{NAME}"}, cmd{"consul", "history", "-health", "-since=1h"}),
+	}
+	NameGone = Problem{
+		Code: "name-gone", Topic: "names", Severity: Advice,
+		Meaning: "Clients of this agent still ask for a name that has been gone for over an hour.",
+		Remedy:  do("correct those clients, or bring the name back; to find them, run: %s", cmd{"consul", "lookups", "{NAME}"}),
+	}
+	TwoPrimaries = Problem{
+		Code: "two-primaries", Topic: "single", Severity: Degraded,
+		Meaning: "Several healthy instances have a tag that their traffic policy marks as single.",
+		Remedy:  do("fence all but one, and remove their tag; see docs/guides/one-writer.md"),
+	}
+	SingleTagsUncounted = Problem{
+		Code: "single-tags-uncounted", Topic: "single", Severity: Advice,
+		Meaning: "Some instances with a single tag are not counted.",
+		Remedy:  do(`run "%s" on the leader, which says why it has no full copy`, cmd{"consul", "doctor"}),
 	}
 	ServiceVanished = Problem{
 		Code: "service-vanished", Topic: "removals", Severity: Advice,

@@ -42,7 +42,7 @@ func (p *TrafficPolicy) validate(e *Entry) error {
 	if p.Everywhere && e.Name != catalog.AllServices {
 		return fault.Newf(fault.Invalid, `Everywhere can be set only in the policy "*": a service's own Failover needs no instance`)
 	}
-	for _, err := range []error{p.checkValues(), p.checkFailover(), p.checkSplit(e.Name)} {
+	for _, err := range []error{p.checkValues(), p.checkFailover(), p.checkSplit(e.Name), e.checkSingle()} {
 		if err != nil {
 			return fault.With(fault.Invalid, err)
 		}

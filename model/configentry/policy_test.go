@@ -288,7 +288,7 @@ func TestPolicyWarnings(t *testing.T) {
 	} {
 		zones := func() (zone, region bool) { return true, false }
 		registered := func(service string) bool { return service == "api" }
-		got := tt.entries[len(tt.entries)-1].WarningsIn(Surroundings{[]string{"dc1", "dc2"}, tt.entries, zones, registered, nil})
+		got := tt.entries[len(tt.entries)-1].WarningsIn(Surroundings{[]string{"dc1", "dc2"}, tt.entries, zones, registered, nil, nil})
 		if len(got) != min(1, len(tt.want)) || (tt.want != "" && !strings.Contains(string(got[0]), tt.want)) {
 			t.Errorf("case %d: %q, want %q", i, got, tt.want)
 		}

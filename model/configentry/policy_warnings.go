@@ -17,6 +17,8 @@ type Surroundings struct {
 	Located func() (zone, region bool)
 	// Registered reports whether a service has an instance in the datacenter.
 	Registered func(service string) bool
+	// Pinned reports whether a record or a redirect spells out a datacenter for a service.
+	Pinned func(service string) bool
 	// Hidden reports whether the request's token is denied read access to a service's config entries. Such entries may be missing
 	// from Entries. Hidden may be nil.
 	Hidden func(service string) bool
@@ -34,6 +36,7 @@ func (e *Entry) WarningsIn(s Surroundings) warning.List {
 		w.hiddenFailover(s.Entries)
 		w.overruled(s.Entries)
 		w.list = brokenLegs(w.list, s, e.Name)
+		w.single(s)
 	case KindTrafficPolicy:
 		w.hiddenFailover(s.Entries)
 		w.overruled(s.Entries)
@@ -45,12 +48,13 @@ func (e *Entry) WarningsIn(s Surroundings) warning.List {
 			w.threshold(s.Entries)
 		}
 		w.prefer(s.Located)
+		w.single(s)
 	}
 	return w.list
 }
 
 func (w *inspector) policy(p *TrafficPolicy) {
-	if *p == (TrafficPolicy{}) {
+	if *p == (TrafficPolicy{}) && len(w.entry.SingleTags()) == 0 {
 		w.addf("the entry sets no field, so it has no effect; docs/reference/steering.md lists the fields")
 	}
 	if p.Everywhere && len(valueOf(p.Failover)) == 0 {
@@ -94,10 +98,15 @@ const emptyLeg = "the other legs get this share, or the split is ignored if no l
 // DeletionWarnings returns warnings about settings in other entries that stop working because the named entry was deleted. It uses
 // only s.Entries and s.Hidden.
 func DeletionWarnings(s Surroundings, kind, name string) warning.List {
-	if kind != KindServiceResolver {
-		return nil
+	switch kind {
+	case KindServiceResolver:
+		return brokenLegs(nil, s, name)
+	case KindTrafficPolicy:
+		w := &inspector{entry: &Entry{Kind: kind, Name: name}}
+		w.single(s)
+		return w.list
 	}
-	return brokenLegs(nil, s, name)
+	return nil
 }
 
 // brokenLegs appends a warning to list for each traffic policy split that refers to a subset of service that DNS cannot resolve.

@@ -84,4 +84,9 @@ func (l *Log) Attribute(entry uint64, author Author) {
 			}
 		}
 	}
+	for i := len(l.unsaved) - 1; i >= 0 && l.unsaved[i].Row != nil && l.unsaved[i].Row.Committed >= entry; i-- {
+		if c := l.unsaved[i].Row; c.Entry == entry {
+			l.unsaved[i].Row = c.By(author.Accessor)
+		}
+	}
 }

@@ -40,11 +40,11 @@ func (id *ID) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// Entry is a revision as users see it in a list.
+// Entry is a revision or a change of health, as users see it in a list. A change of health has no ID.
 type Entry struct {
-	ID        ID
+	ID        ID `json:",omitzero"`
 	Time      time.Time
-	Author    Author
+	Author    Author `json:",omitzero"`
 	Kind      Kind
 	Verb      string
 	Object    string `json:",omitempty"` // the object's ID; for a config entry, its kind
@@ -52,6 +52,12 @@ type Entry struct {
 	Detail    string `json:",omitempty"` // the fields or records that have changed
 	Undoes    ID     `json:",omitzero"`
 	Versioned bool
+
+	// These are the fields of a Change of health.
+	Node, Service string         `cbor:",omitempty" json:",omitempty"`
+	From, To      catalog.Status `cbor:",omitempty" json:",omitempty"`
+	Count         int            `cbor:",omitempty" json:",omitempty"`
+	Inexact       bool           `cbor:",omitempty" json:",omitempty"`
 }
 
 // Entry converts r to a list entry. datacenter is included in the IDs, and may be "".
@@ -107,6 +113,8 @@ func (e Entry) Subject() string {
 func (e Entry) What() string {
 	text := e.Verb
 	switch {
+	case e.Kind.IsHealth():
+		return e.healthSubject() + ": " + e.transition()
 	case e.Detail == "":
 	case e.Verb == Changed, e.Kind == Record:
 		text = e.Detail + " " + e.Verb

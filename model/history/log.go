@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"slices"
 	"sort"
 	"sync"
@@ -10,55 +9,74 @@ import (
 	"consul.internal/model/catalog"
 )
 
+// maxMarks limits each list that maps raft indexes to times. It is enough for a week at one entry per minute.
+const maxMarks = 7 * 24 * 60
+
+// Changes are queued by kind, so that frequent KV writes or deploys cannot evict a check failure.
 const (
-	// queueBytes is the capacity of each of a Log's queues, enough for about 8,000 changes.
-	queueBytes = 2 << 20
-	// maxMarks limits each list that maps raft indexes to times. It is enough for a week at one entry per minute.
-	maxMarks = 7 * 24 * 60
+	checkQueue = iota
+	catalogQueue
+	nameQueue
+	clusterQueue
+	keyQueue // this and the later queues stay in memory
+	otherQueue
+	queueCount
 )
+
+// queueBytes returns the capacity of a queue. A MiB holds about 3,500 changes.
+func queueBytes(queue int) int { return [queueCount]int{8, 4, 4, 1, 2, 2}[queue] << 20 }
 
 // Log retains the most recent changes. It is safe for concurrent use.
 type Log struct {
 	now      func() time.Time
 	removals Removals
 
-	mu sync.Mutex
-	// Changes are queued by kind, so that frequent KV writes cannot evict a check failure.
-	queues           [4]queue
+	mu               sync.Mutex
+	queues           [queueCount]queue
 	seconds, minutes marks
-	began            time.Time
-	failing          map[checkID]time.Time // when each failing check entered its current status
+	began            time.Time // of the queues that stay in memory
+	health
 }
-
-type checkID struct{ node, id string }
-
-func idOf(node, id string) checkID { return checkID{catalog.Fold(node), catalog.Fold(id)} }
 
 // queue is a size-limited list of changes, oldest first.
 type queue struct {
 	changes []*Change
 	bytes   int
-	dropped time.Time // time of the newest change that was dropped
+	dropped time.Time // time of the newest change that was dropped for lack of room
 }
 
-func queueOf(k Kind) int {
-	switch k {
+func queueOf(c *Change) int {
+	switch c.Kind {
 	case Check:
-		return 0
+		if c.Routine {
+			return catalogQueue
+		}
+		return checkQueue
 	case Instance, Node:
-		return 1
+		return catalogQueue
+	case Name:
+		return nameQueue
+	case Leader, Datacenter:
+		return clusterQueue
 	case Key, Session:
-		return 2
+		return keyQueue
 	}
-	return 3
+	return otherQueue
 }
 
-func (q *queue) add(c *Change) {
+func (l *Log) enqueue(c *Change) {
+	i := queueOf(c)
+	q := &l.queues[i]
 	q.changes, q.bytes = append(q.changes, c), q.bytes+c.size()
-	for q.bytes > queueBytes {
-		q.bytes, q.dropped = q.bytes-q.changes[0].size(), q.changes[0].At
-		q.changes[0], q.changes = nil, q.changes[1:]
+	for q.bytes > queueBytes(i) {
+		q.dropped = later(q.dropped, q.pop().At)
 	}
+}
+
+func (q *queue) pop() *Change {
+	c := q.changes[0]
+	q.changes[0], q.changes, q.bytes = nil, q.changes[1:], q.bytes-c.size()
+	return c
 }
 
 // mark records the first raft index applied within a given second or minute.
@@ -82,7 +100,7 @@ type Moment struct {
 }
 
 func New(now func() time.Time) *Log {
-	l := &Log{now: now, removals: Removals{now: now, changed: make(chan struct{}, 1)}}
+	l := &Log{now: now, removals: Removals{now: now, changed: make(chan struct{}, 1)}, health: newHealth()}
 	l.Reset()
 	l.removals.Reset()
 	return l
@@ -91,31 +109,41 @@ func New(now func() time.Time) *Log {
 // Removals returns the log's record of removed names.
 func (l *Log) Removals() *Removals { return &l.removals }
 
-// Reset forgets the changes, but not the removed names. It is called when the entire state has been replaced.
+// Reset forgets the changes that stay in memory. It is called when the entire state has been replaced, and so begins a gap.
 func (l *Log) Reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	clear(l.queues[:])
-	l.seconds, l.minutes, l.began, l.failing = nil, nil, l.now(), map[checkID]time.Time{}
+	clear(l.queues[keyQueue:])
+	l.seconds, l.minutes, l.began = nil, nil, l.now()
+	l.beginGap(l.confirmed, Replaced)
 }
 
 // Record logs a change made by the transaction that begins at the given raft index. If listed is false, Record drops the change and
-// only notes the time of the index, for Log.When.
+// only notes the time of the index, for Log.When. A change of the catalog needs its Entry, and the time of that entry in At.
 func (l *Log) Record(index uint64, c Change, listed bool) {
-	c.At, c.Index = l.now(), index
+	now := l.now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.seconds.add(index, c.At.Unix(), 1)
-	l.minutes.add(index, c.At.Unix(), 60)
-	if !listed {
-		return
+	l.seconds.add(index, now.Unix(), 1)
+	l.minutes.add(index, now.Unix(), 60)
+	switch {
+	case !listed:
+	case c.Kind.IsHealth():
+		l.addEntry(new(c), now)
+	default:
+		c.At, c.Index = now, index
+		l.enqueue(new(c))
 	}
-	l.queues[queueOf(c.Kind)].add(new(c))
-	if c.To == catalog.Warning || c.To == catalog.Critical {
-		l.failing[idOf(c.Node, c.ID)] = c.At
-	} else if c.Kind == Check {
-		delete(l.failing, idOf(c.Node, c.ID))
+}
+
+// Len returns the number of changes.
+func (l *Log) Len() (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range l.queues {
+		n += len(l.queues[i].changes)
 	}
+	return n
 }
 
 // List returns up to limit changes that are of the given kind ("" for any) and satisfy wanted,
@@ -124,23 +152,15 @@ func (l *Log) List(kind Kind, limit int, wanted func(*Change) bool) (list []*Cha
 	l.mu.Lock()
 	since = l.began
 	for i, q := range l.queues {
-		if kind == "" || i == queueOf(kind) {
-			list = append(list, q.changes...)
-			if q.dropped.After(since) {
-				since = q.dropped
-			}
+		if kind == "" || i == queueOf(&Change{Kind: kind}) || i == queueOf(&Change{Kind: kind, Routine: true}) {
+			list, since = append(list, q.changes...), later(since, q.dropped)
 		}
 	}
 	l.mu.Unlock()
 	list = slices.DeleteFunc(list, func(c *Change) bool { return (kind != "" && c.Kind != kind) || !wanted(c) })
-	slices.SortFunc(list, func(a, b *Change) int {
-		if a.Index != b.Index {
-			return cmp.Compare(b.Index, a.Index)
-		}
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Name, b.Name))
-	})
-	if len(list) > limit && list[limit].At.After(since) {
-		since = list[limit].At
+	slices.SortFunc(list, func(a, b *Change) int { return compareTimes(b, a) })
+	if len(list) > limit {
+		since = later(since, list[limit].At)
 	}
 	return list[:min(limit, len(list))], since
 }
@@ -165,8 +185,12 @@ func (l *Log) When(index uint64) Moment {
 func (l *Log) FailingSince(c *catalog.Check) Moment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if at, ok := l.failing[idOf(c.Node, c.CheckID)]; ok {
-		return Moment{At: at}
+	s := checkSubject(c.Node, c.CheckID)
+	if held := l.folded[s]; held != nil {
+		return Moment{At: held.last.At}
+	}
+	if row := l.unusual[s]; row != nil && !row.Inexact {
+		return Moment{At: row.At}
 	}
 	return Moment{l.began, true}
 }

@@ -1,4 +1,4 @@
-// Package answers compares DNS answers before and after a change.
+// Package answers compares DNS answers before and after a change, and records how they change over time.
 //
 // It assumes a client of the server's datacenter without a locality, whose agent may read all names.
 package answers
@@ -43,13 +43,17 @@ type Resolver struct {
 // New returns a Resolver for st. Its descriptions include only data that v may read.
 func New(b *backend.Backend, v *authz.Filter, st *state.State) *Resolver {
 	r := &Resolver{b: b, v: v, state: st, zones: map[string]*dnszone.Zone{}, datacenter: b.Config.Datacenter, now: time.Now()}
-	r.domain = catalog.Fold(strings.Trim(cmp.Or(b.Config.Domain, "consul"), ".")) + "."
+	r.domain = domainOf(b)
 	_, zones := st.Zones(nil)
 	for _, z := range zones {
 		r.zones[z.Name] = z
 	}
 	r.chooser = r.newChooser()
 	return r
+}
+
+func domainOf(b *backend.Backend) string {
+	return catalog.Fold(strings.Trim(cmp.Or(b.Config.Domain, "consul"), ".")) + "."
 }
 
 func (r *Resolver) newChooser() authdns.Chooser {

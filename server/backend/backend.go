@@ -79,6 +79,8 @@ type Names interface {
 	Service(ctx context.Context, datacenter, name string) (*view.Service, view.State, error)
 	Endpoints(ctx context.Context, datacenter, service string) (*view.Service, view.State, error)
 	State(ctx context.Context, datacenter string) (view.State, error)
+	// Copied is like Service, but reads only a full copy. It returns view.ErrNoCopy without one.
+	Copied(datacenter, name string) (*view.Service, view.State, error)
 	// Token returns the ACL token with which the view is read.
 	Token() string
 }

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"context"
+	"errors"
 
 	"consul.internal/internal/fault"
 	"consul.internal/rpc"
@@ -24,7 +25,11 @@ func Forward[In, Out any](ctx context.Context, s *Backend, m rpc.Method[In, Out]
 	if err := s.RefuseBlocked(ctx, token); err != nil {
 		return nil, err
 	}
-	return rpc.Call(ctx, s.Remote, m, &there)
+	out, err := rpc.Call(ctx, s.Remote, m, &there)
+	if errors.Is(err, fault.NoRoute) {
+		err = fault.Because(fault.PrimaryUnreachable, err)
+	}
+	return out, err
 }
 
 // primaryWrite wraps the handler of a write that the primary datacenter performs. Just after startup, the write waits until the

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/go-memdb"
+
 	"consul.internal/acl"
 	"consul.internal/internal/fault"
 	"consul.internal/internal/filter"
@@ -16,12 +18,12 @@ import (
 	"consul.internal/model/configentry"
 	"consul.internal/model/intention"
 	"consul.internal/rpc"
+	"consul.internal/server/answers"
 	"consul.internal/server/authz"
 	"consul.internal/server/backend"
 	"consul.internal/store"
 	"consul.internal/store/fsm"
 	"consul.internal/store/state"
-	"github.com/hashicorp/go-memdb"
 )
 
 // apply writes or deletes a config entry in the primary datacenter.
@@ -148,6 +150,7 @@ func (s *Ops) surroundings(v *authz.Filter) configentry.Surroundings {
 			_, instances := st.CatalogService(nil, service, false)
 			return len(instances) > 0
 		},
+		Pinned: func(service string) bool { return len(answers.New(s.Backend, v, st).Pins()[catalog.Fold(service)]) > 0 },
 		Hidden: func(service string) bool { return service != catalog.AllServices && !v.QuotesService(service) },
 	}
 }

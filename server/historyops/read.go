@@ -62,7 +62,8 @@ func selected(all []*history.Revision, v *authz.Filter, in *rpc.RevisionListRequ
 	for _, r := range slices.Backward(all) {
 		tooOld := in.Since > 0 && age(r) > in.Since
 		otherKind := in.Kind != "" && r.Kind != in.Kind
-		if tooOld || otherKind || !visible(v, r) || !r.Mentions(search) {
+		tooNew := !in.Until.IsZero() && r.Stamp.Time > in.Until.UnixMilli()
+		if tooOld || tooNew || otherKind || !visible(v, r) || !r.Mentions(search) {
 			continue
 		}
 		if in.Kind == "" && r.Automatic() {

@@ -303,3 +303,7 @@ func TestExecuteRemote(t *testing.T) {
 		t.Errorf("without a query: %v", err)
 	}
 }
+
+func (*fakeView) Copied(string, string) (*view.Service, view.State, error) {
+	return nil, view.State{}, view.ErrNoCopy
+}

@@ -33,6 +33,7 @@ func (s *State) feedAll() {
 	}
 	if !s.feedHeld {
 		s.ReconcileRemovals()
+		s.reconcileChecks()
 		s.feed(changefeed.Batch{Index: s.Index(), Reset: true, Changes: allChanges(s.read(nil))})
 	}
 }

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"consul.internal/acl"
@@ -22,18 +23,40 @@ func (s *State) KeepHistory(l *history.Log) { s.history = l }
 // History returns the log passed to KeepHistory, or nil.
 func (s *State) History() *history.Log { return s.history }
 
+// endCatalogEntry describes what the current log entry has changed in the catalog. A later entry of the transaction may undo that.
+func (t *Txn) endCatalogEntry() {
+	rows := t.catalogRows
+	slices.SortStableFunc(rows, func(a, b formerRow) int { return a.compare(b.rowID) })
+	for _, row := range slices.CompactFunc(rows, func(a, b formerRow) bool { return a.rowID == b.rowID }) {
+		after, _ := get[any](t, row.table, row.key)
+		c, listed := describe(exported(row.record), exported(after))
+		if c.Kind == history.Instance && c.Verb == history.Changed {
+			listed = row.record.(*serviceRow).Service != after.(*serviceRow).Service // otherwise only its warmup has begun
+		}
+		if c.At, c.Entry = t.appended, t.index; listed {
+			t.catalogChanges = append(t.catalogChanges, c)
+		}
+	}
+	t.catalogRows = rows[:0]
+}
+
 // recordHistory records the changes of a transaction, unless it replays old log entries.
 func (t *Txn) recordHistory() {
 	if !t.keepsHistory() {
 		return
 	}
+	for _, c := range t.catalogChanges {
+		c.Committed = t.index
+		t.s.history.Record(t.s.Index()+1, c, true)
+	}
 	for table, written := range t.written {
 		switch table {
-		case tableNodes, tableServices, tableChecks, tableKeys, tableSessions,
-			tableConfig, tableQueries, tableDrains, tableTokens, tablePolicies, tableRoles, tableObjects:
+		case tableNodes, tableServices, tableChecks:
+			t.s.history.Record(t.s.Index()+1, history.Change{}, false)
+		case tableKeys, tableSessions, tableConfig, tableQueries, tableDrains, tableTokens, tablePolicies, tableRoles, tableObjects:
 			for key, after := range written {
 				before, _ := first[any](t.base, table, primary, key)
-				c, listed := describe(exported(before), exported(after))
+				c, listed := describe(before, after)
 				c.Entry, c.Committed = t.index, t.index
 				c.Lasting = t.revisions.kept[rowID{table, key}]
 				if t.several {
@@ -45,15 +68,29 @@ func (t *Txn) recordHistory() {
 	}
 }
 
+// reconcileChecks tells the history how the checks stand, after changes that it has missed.
+func (s *State) reconcileChecks() {
+	if s.history == nil || s.Index() == 0 {
+		return
+	}
+	var failing []history.Change
+	for c := range withPrefix[*catalog.Check](s.read(nil), tableChecks, primary, "") {
+		if c.Status != catalog.Passing {
+			row, _ := describe(nil, c)
+			failing = append(failing, row)
+		}
+	}
+	s.history.Reconcile(s.Index(), failing, func(node, id string) catalog.Status {
+		if c, ok := s.Inventory(nil).Check(node, id); ok {
+			return c.Status
+		}
+		return ""
+	})
+}
+
 // modifyIndex returns the index of the log entry that wrote a record. It returns 0 for a deletion, and for a drain.
 func modifyIndex(rec any) uint64 {
 	switch r := rec.(type) {
-	case *catalog.Check:
-		return r.ModifyIndex
-	case *serviceRow:
-		return r.Service.ModifyIndex
-	case *catalog.Node:
-		return r.ModifyIndex
 	case *kv.Entry:
 		return r.ModifyIndex
 	case *kv.Session:

@@ -15,7 +15,7 @@ import (
 // keepsHistory reports whether the transaction's changes enter the history.Log. Replayed log entries do not.
 func (t *Txn) keepsHistory() bool { return t.s.history != nil && !t.s.feedHeld }
 
-// SetAppended records when the leader has appended the current log entry. That time is the timestamp of removed names, and has
+// SetAppended records when the leader has appended the current log entry. That time dates the history of the catalog, and has
 // no effect on the tables.
 func (t *Txn) SetAppended(at time.Time) { t.appended = at }
 

@@ -61,6 +61,10 @@ func (t *Txn) SetStamp(stamp *history.Stamp) { t.revisions.stamp = stamp }
 
 // noteRow records the current version of a row that is about to be written.
 func (t *records) noteRow(table, key string) {
+	if t.tracksCatalog && (table == tableNodes || table == tableServices || table == tableChecks) {
+		record, _ := get[any](t, table, key)
+		t.catalogRows = append(t.catalogRows, formerRow{rowID{table, key}, record})
+	}
 	if t.revisions.stamp == nil {
 		return
 	}

@@ -34,6 +34,7 @@ type Txn struct {
 	zones            zoneChanges
 	queriesChanged   bool
 	nameChanges      []history.NameChange
+	catalogChanges   []history.Change
 	appended         time.Time // see SetAppended
 }
 
@@ -52,6 +53,9 @@ type records struct {
 	immediate map[string]bool
 
 	revisions revisionLog
+	// catalogRows holds the former versions of what the current log entry has written to the catalog, if tracksCatalog is set.
+	catalogRows   []formerRow
+	tracksCatalog bool
 }
 
 // pendingRecord is a record that memdb must insert or delete.
@@ -85,7 +89,7 @@ func (s *State) Begin(index uint64) *Txn {
 	db := s.db.Load()
 	r := records{
 		tx: db.Txn(true), base: db.Txn(false), written: map[string]map[string]any{},
-		pending: map[string]map[string]pendingRecord{}, immediate: db.immediate,
+		pending: map[string]map[string]pendingRecord{}, immediate: db.immediate, tracksCatalog: s.history != nil && !s.feedHeld,
 	}
 	return &Txn{
 		s: s, counts: *db.counts.Load(), indexWriter: indexWriter{records: r, index: index, raised: map[string]pendingIndex{}},
@@ -105,6 +109,7 @@ func (t *Txn) Next(index uint64) {
 func (t *Txn) endEntry() {
 	t.revise()
 	t.stampHealthy()
+	t.endCatalogEntry()
 	t.raiseNames()
 	t.noteServiceNames()
 	clear(t.names)

@@ -22,6 +22,7 @@ var bubbles = map[string]bool{
 	"test/scenario/answers/steered_rules_test.go": true, "test/scenario/answers/steered_unchanged_test.go": true,
 	"gossip/branch_spread_test.go": true, "view/mirror_provisional_test.go": true, "view/session_transfer_test.go": true,
 	"store/replay_test.go": true, "view/mirror_entry_state_test.go": true,
+	"test/scenario/incidents/names_test.go": true, "test/scenario/incidents/record_test.go": true,
 }
 
 // TestHabits checks that no file has a construct that the project forbids, such as a

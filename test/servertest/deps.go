@@ -83,6 +83,10 @@ func (alone) Service(context.Context, string, string) (*view.Service, view.State
 	return nil, view.State{}, fault.Unavailable
 }
 
+func (alone) Copied(string, string) (*view.Service, view.State, error) {
+	return nil, view.State{}, view.ErrNoCopy
+}
+
 func (a alone) Endpoints(ctx context.Context, datacenter, name string) (*view.Service, view.State, error) {
 	return a.Service(ctx, datacenter, name)
 }

@@ -29,6 +29,19 @@ func (w *Views) FullCopies() []FullCopy {
 	return all
 }
 
+// Copied is like Service for a remote datacenter, but reads only its full copy. It neither waits nor subscribes.
+func (w *Views) Copied(dc, name string) (*view.Service, view.State, error) {
+	m := w.mirrorOf(dc)
+	if m == nil {
+		return nil, view.State{}, view.ErrNoCopy
+	}
+	svc, st, ok := m.Copied(name)
+	if !ok {
+		return nil, st, view.ErrNoCopy
+	}
+	return svc, st, w.checkAge(st)
+}
+
 // PublishMetrics registers the metrics of the full copies.
 func (w *Views) PublishMetrics(r *metrics.Registry) {
 	r.OnCollect(func() {

@@ -25,7 +25,14 @@ func WithReply(ctx context.Context, v any) context.Context {
 	return context.WithValue(ctx, replyKey{}, v)
 }
 
-// ParameterTransport adds the parameters of WithParameters to the URL of each request, and serves WithReply.
+type headerKey struct{}
+
+// WithHeader returns a context whose request stores the header of its reply in h.
+func WithHeader(ctx context.Context, h *http.Header) context.Context {
+	return context.WithValue(ctx, headerKey{}, h)
+}
+
+// ParameterTransport adds the parameters of WithParameters to the URL of each request, and serves WithReply and WithHeader.
 type ParameterTransport struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
@@ -37,6 +44,9 @@ func (t ParameterTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.URL.RawQuery = q.Encode()
 	}
 	resp, err := t.RoundTripper.RoundTrip(r)
+	if h, ok := r.Context().Value(headerKey{}).(*http.Header); ok && err == nil {
+		*h = resp.Header
+	}
 	v := r.Context().Value(replyKey{})
 	if err != nil || v == nil || resp.StatusCode != http.StatusOK {
 		return resp, err

@@ -18,8 +18,8 @@ import (
 	"consul.internal/internal/shell"
 )
 
-// This file adds the next step to every refusal that a command prints. The transport notes each reply with the status 403, and
-// chooses the step while it knows the caller. App.Fail prints that step below the first message that quotes the reply. A
+// This file adds the next step to every refusal that a command prints. The transport notes each reply with the status 403 or without a
+// primary datacenter, and chooses the step while it knows the caller. App.Fail prints that step below the first message that quotes the reply. A
 // refusal that a command tolerates thus gets no advice.
 
 const (
@@ -78,8 +78,12 @@ type refusalNoter struct {
 
 func (n refusalNoter) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := n.localSecretSender.RoundTrip(r)
-	if err != nil || resp.StatusCode != http.StatusForbidden {
-		return resp, err
+	if err != nil {
+		return nil, err
+	}
+	lacksPrimary := resp.Header.Get(fault.ReasonHeader) == string(fault.PrimaryUnreachable)
+	if resp.StatusCode != http.StatusForbidden && !lacksPrimary {
+		return resp, nil
 	}
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalText)) // the command reports what has arrived
 	_ = resp.Body.Close()
@@ -111,6 +115,8 @@ var lackedService = regexp.MustCompile(`lacks permission 'service:write' on "([a
 func (who asker) nextStep(path string, reason fault.Reason, text string) string {
 	service := lackedService.FindStringSubmatch(text)
 	switch {
+	case reason == fault.PrimaryUnreachable:
+		return `The primary datacenter stores this change. If it is lost, "consul federation promote -dry-run" shows whether this one can take over.`
 	case text == acl.ErrNoToken().Error() && who.own != nil:
 		return `The servers do not know the token of root's commands. "sudo consul doctor" says whether the machine is revoked.`
 	case text == acl.ErrNoToken().Error():

@@ -39,7 +39,7 @@ func (p *checker) components(ctx context.Context) {
 	var refused []string
 	for _, c := range situation.Components() {
 		available := p.hasLeader || (c.Leaderless && p.answers && !p.noServer)
-		if c.Source == situation.Agent {
+		if c.Source == situation.Agent || c.Source == situation.Machine {
 			available = p.self != nil
 		}
 		if !available || c.Path == "" || c.Path == situation.SetupPath {

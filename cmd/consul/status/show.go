@@ -31,7 +31,7 @@ func show(c *command.Command, r *situation.Report, asJSON bool) error {
 		c.Say("%s", condition.Footnote(hidden))
 	}
 	if r.Detail == nil && r.Servers.Reached && (r.State == situation.Down || r.State == situation.Degraded) {
-		c.Say("To see what has changed, run: %s", c.AsTyped("consul history -since=1h"))
+		c.Say("To see what has changed, run: %s", c.AsTyped("consul history -health -since=1h"))
 	}
 	return nil
 }

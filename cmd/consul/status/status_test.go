@@ -16,14 +16,14 @@ import (
 func TestStatus(t *testing.T) {
 	const servers = `{"Datacenter": "fra", "Nodes": 41, "Datacenters": 2, "Servers": {"Reached": true, "Checked": true, "Voters": 3}, `
 	const figures = " 3 of 3 servers, 41 nodes, 2 other datacenters.\n"
-	const lookBack = "To see what has changed, run: consul history -since=1h\n"
+	const lookBack = "To see what has changed, run: consul history -health -since=1h\n"
 	for report, c := range map[string]commandtest.Case{
 		servers + `"State": "healthy"}`: {Out: "fra: all is well." + figures},
 		servers + `"State": "unknown"}`: {Code: 4, Out: "fra: not everything could be checked." + figures},
 		servers + `"State": "down", "Services": {"Down": {"Count": 1}, "Degraded": {"Count": 3}},
 			"Findings": [{"State": "down", "Subject": "sms", "Text": "refused\u001b", "Next": "look"}]}`: {
 			Code: 3, Out: "fra: 1 service is down, 3 are degraded." + figures + "  down      sms   refused\\u001b\n" +
-				"                  -> look\nTo see what has changed, run: consul history -since=1h\n",
+				"                  -> look\nTo see what has changed, run: consul history -health -since=1h\n",
 		},
 		servers + `"State": "degraded", "Detail": {"Name": "web", "Verdict": "degraded", "Answers": {"ams": 2}}}`: {
 			Args: []string{"web"}, Asked: "/name/web", Code: 2, Out: "fra: service web is degraded. Lookups go to 2 instances in ams.\n",

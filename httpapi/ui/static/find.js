@@ -1,6 +1,8 @@
 // Searches while somebody types, and keeps the address in step so that it can be
 // shared. The links to other datacenters get the same filters.
 
+import { offset } from "./times.js";
+
 function carryFilters() {
   const filters = new URLSearchParams(location.search);
   for (const name of ["page", "said", "edit", "new"]) filters.delete(name);
@@ -21,6 +23,9 @@ export function find(live) {
       if (value) url.searchParams.set(name, value);
       else url.searchParams.delete(name);
     }
+    const moment = form.querySelector("[data-zone]");
+    if (moment?.value) url.searchParams.set("zone", offset(new Date(moment.value)));
+    else if (moment) url.searchParams.delete("zone");
     if (url.href !== location.href) show(url.href);
   };
   // The listeners are on the document, since a live update can bring the form.

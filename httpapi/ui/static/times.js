@@ -6,6 +6,12 @@ const day = (at) => `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getD
 // clock returns hour and minute, after the date unless that is today.
 export const clock = (at) => `${day(at) === day(new Date()) ? "" : `${day(at)} `}${two(at.getHours())}:${two(at.getMinutes())}`;
 
+// offset returns how far the browser's zone is from UTC at a time, such as "+01:00".
+export function offset(at) {
+  const minutes = Math.abs(at.getTimezoneOffset());
+  return `${at.getTimezoneOffset() > 0 ? "-" : "+"}${two(Math.floor(minutes / 60))}:${two(minutes % 60)}`;
+}
+
 function age(at) {
   const minutes = Math.trunc((Date.now() - at) / 60000);
   const n = Math.abs(minutes);

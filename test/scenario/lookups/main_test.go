@@ -1,10 +1,7 @@
 package lookups_test
 
 import (
-	"bytes"
 	"fmt"
-	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,19 +29,9 @@ type operator struct {
 // run checks the exit code of a command and parts of its output. A text that begins with "!" must be absent.
 func (o operator) run(line string, exit int, texts ...string) {
 	o.T.Helper()
-	var out bytes.Buffer
-	app := &command.App{In: strings.NewReader(""), Out: &out, Err: &out, Transport: o.Nodes[o.at].Transport()}
 	all := command.Join(config.Commands(), dns.Commands(), drain.Commands(), explain.Commands(), history.Commands(), lookups.Commands(),
 		query.Commands(), services.Commands())
-	got := all.Run(app, "", append(strings.Fields(line), "-http-addr="+lab.URL, "-token="+o.token))
-	words := strings.Join(strings.Fields(out.String()), " ")
-	wrong := slices.DeleteFunc(texts, func(text string) bool {
-		text, absent := strings.CutPrefix(text, "!")
-		return strings.Contains(words, text) != absent
-	})
-	if got != exit || len(wrong) > 0 {
-		o.T.Errorf("%s at %s: got the exit code %d, want %d and %q in:\n%s", line, o.at, got, exit, wrong, &out)
-	}
+	lab.Operator{Cluster: o.Cluster, Commands: all, Token: o.token}.Run(o.at, line, exit, texts...)
 }
 
 // who runs "consul lookups" for a period that all agents of withSites have recorded.
@@ -60,9 +47,7 @@ func (o operator) row(key, rest string) string {
 
 func (o operator) send(at, request string) {
 	o.T.Helper()
-	if status, body := o.Nodes[at].Send(o.token, request); status != http.StatusOK {
-		o.T.Fatalf("%s at %s: %d %s", request, at, status, body)
-	}
+	lab.Operator{Cluster: o.Cluster, Token: o.token}.Send(at, request)
 }
 
 // place registers services on the node w1.
