@@ -51,6 +51,7 @@ type Layout struct {
 	Waited     bool               `json:",omitempty"` // an operator drains a node, and waits for the arrival
 	Surveyed   bool               `json:",omitempty"` // an operator asks who has looked up a service
 	Cached     bool               `json:",omitempty"` // programs read with ?cached
+	Recorded   bool               `json:",omitempty"` // an operator reads the record of health after each round
 	SignOn     bool               `json:",omitempty"` // a person logs in at an OpenID provider
 	Enrolled   bool               `json:",omitempty"` // "consul init" and "consul enroll" build it, and the linked sites are branches
 	Compacted  bool               `json:",omitempty"` // each snapshot compacts the servers' logs
@@ -136,13 +137,14 @@ func Draw(seed uint64, rounds int) Plan {
 }
 
 // drawReaders gives readers of the steered port to half of the plans with askers, and lists to half of those. All plans with
-// askers get waits, surveys and cached reads, and half of all plans get logins.
+// askers get waits, surveys, cached reads and reads of the record, and half of all plans get logins.
 // It has its own generator, so that the steps of a seed do not depend on it.
 func (p *Plan) drawReaders() {
 	r := rand.New(rand.NewPCG(p.Seed, 3))
 	p.Layout.Proxied = p.Layout.Asked && r.IntN(2) == 0
 	p.Layout.Listed = p.Layout.Proxied && r.IntN(2) == 0
 	p.Layout.Waited, p.Layout.Surveyed, p.Layout.Cached = p.Layout.Asked, p.Layout.Asked, p.Layout.Asked
+	p.Layout.Recorded = p.Layout.Asked
 	p.Layout.SignOn = r.IntN(2) == 0
 }
 

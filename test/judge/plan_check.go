@@ -63,8 +63,8 @@ func (l *Layout) check() error {
 		return fmt.Errorf("the layout's Steered needs Asked")
 	case l.Proxied && !l.Asked:
 		return fmt.Errorf("the layout's Proxied needs Asked")
-	case (l.Waited || l.Surveyed || l.Cached) && !l.Asked:
-		return fmt.Errorf("the layout's Waited, Surveyed and Cached need Asked")
+	case (l.Waited || l.Surveyed || l.Cached || l.Recorded) && !l.Asked:
+		return fmt.Errorf("the layout's Waited, Surveyed, Cached and Recorded need Asked")
 	case l.Listed && !l.Proxied:
 		return fmt.Errorf("the layout's Listed needs Proxied")
 	}

@@ -33,6 +33,7 @@ const (
 	R7          Promise = "R7"          // a confirmed drain has arrived
 	Lookups     Promise = "lookups"     // a report omits no lookup at a present member, unless it names a gap for it
 	Cached      Promise = "cached"      // a reply from memory is as recent as its Age says
+	Recorded    Promise = "record"      // the record of health has each long outage of a name or a gap, and no other
 	Logins      Promise = "logins"      // a login at a provider gives one token, which has a name and an end
 	Stillness   Promise = "stillness"   // no server refuses, stops or gives way without a second history or a peers.json
 	Leftovers   Promise = "leftovers"   // no session outlives its TTL, and no subscription its agent

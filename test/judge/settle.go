@@ -67,6 +67,9 @@ func (w *world) settle() {
 	}
 	w.by(Readiness, w.now()+followLimit, w.allAreReady)
 	w.by(Status, w.now()+followLimit, w.lastingFaultsAreShown)
+	if w.layout.Recorded && !w.wide.Load() {
+		w.judgeRecords()
+	}
 	if w.layout.Enrolled {
 		w.by(Listings, w.now()+followLimit, w.listingsAreRight)
 		w.settleEnrolment()

@@ -31,6 +31,7 @@ func Shrink(p Plan, fails func(Plan) (Plan, bool)) Plan {
 	if p.Layout.Asked {
 		try(func(q *Plan) {
 			q.Layout.Asked, q.Layout.Steered, q.Layout.Waited, q.Layout.Surveyed, q.Layout.Cached = false, false, false, false, false
+			q.Layout.Recorded = false
 		})
 	}
 	for r := 0; r < len(p.Rounds); r++ {

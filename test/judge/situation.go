@@ -10,6 +10,7 @@ import (
 
 	"consul.internal/httpapi/situation"
 	"consul.internal/internal/sleep"
+	"consul.internal/model/condition"
 	"consul.internal/test/judge/model"
 )
 
@@ -26,7 +27,9 @@ func faults(ctx context.Context, agent *Agent) []situation.Finding {
 	if err := json.Unmarshal(reply.Body.Bytes(), &r); err != nil {
 		return []situation.Finding{{State: situation.Unknown, Topic: situation.TopicServers, Text: reply.Body.String()}}
 	}
-	return slices.DeleteFunc(r.Findings, func(f situation.Finding) bool { return f.State == situation.Note || f.Topic == situation.TopicChecks })
+	return slices.DeleteFunc(r.Findings, func(f situation.Finding) bool {
+		return f.State == situation.Note || f.Topic == situation.TopicChecks || f.Code == condition.NameFails.Code
+	})
 }
 
 // lacksNames reports whether a machine still runs an agent, and that agent has no current names of a datacenter.
