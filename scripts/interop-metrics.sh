@@ -16,4 +16,5 @@ if ! hash promtool prometheus-alertmanager 2>/dev/null && [ "$(id -u)" = 0 ] && 
 	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends prometheus prometheus-alertmanager >/dev/null ||
 		echo "prometheus could not be installed; what needs it is skipped" >&2
 fi
-${GO:-go} test -count=1 -v -run "${1:-.}" ./...
+PATH+=$(printf ':%s' /usr/lib/postgresql/*/bin) # where Debian has initdb
+${GO:-go} test -count=1 -timeout 30m -v -run "${1:-.}" ./...

@@ -81,6 +81,7 @@ func TestRow(t *testing.T) {
 	w.part(t, "watches", w.holdWatches)
 	w.part(t, "removals", w.removeEverywhere)
 	w.part(t, "disks", w.countDiskWrites)
+	w.part(t, "flaps", w.flapChecks)
 	w.part(t, "wan", w.countWANBytes)
 	w.part(t, "readers", w.loadSmallAgent)
 	w.part(t, "outage", w.stopFirstDatacenter) // last, because dc1 does not return
