@@ -61,6 +61,7 @@ func TestRecordOutlastsRestart(t *testing.T) {
 			wantInOrder(o.T, o.op.Run("1c1", "history -health -limit=200", 0), "traffic-policy db", dbFails, dbRecovers,
 				"agent of node "+o.Nodes["1c2"].Name+": passing -> critical", "started: vacuum", "datacenter dc2: lost", "is elected")
 			scene := o.op.Run("1c1", "history"+at(during), 0, "primary.db.service.consul: no answer", "critical: pool exhausted", "traffic-policy db")
+			_, scene, _ = strings.Cut(scene, "Failing in")
 			if failing, _, _ := strings.Cut(scene, "\n\n"); strings.Contains(failing, "web") || strings.Count(failing, "\n") != 4 {
 				o.T.Errorf("want two names and a check as failing:\n%s", scene)
 			}
