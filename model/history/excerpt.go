@@ -205,7 +205,7 @@ func (e *Excerpt) Fill(q Window, peer *Excerpt) {
 	unsure := func(c *Change) bool { return c.Inexact || c.Kind.IsObserved() }
 	closed := slices.DeleteFunc(slices.Clone(wanted), func(g Gap) bool { return len(without([]Gap{g}, filled)) > 0 })
 	e.Changes = slices.DeleteFunc(e.Changes, func(c *Change) bool {
-		return c.Inexact && inGaps(closed, c.At, 0) || !c.Inexact && c.Kind.IsObserved() && inGaps(filled, c.At, 0)
+		return (c.Inexact && inGaps(closed, c.At, 0)) || (!c.Inexact && c.Kind.IsObserved() && inGaps(filled, c.At, 0))
 	})
 	for _, c := range peer.Changes {
 		missed := inGaps(filled, c.At, observerLag) || (c.Kind == Name && !inGaps(wanted, c.At, observerLag))

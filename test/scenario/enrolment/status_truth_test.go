@@ -132,11 +132,11 @@ func TestStatusOfChangeAtNewServer(t *testing.T) {
 	t.Parallel()
 	lab.WithFleet(t, func(f *lab.Fleet) {
 		f.Insist("fra1", "PUT /v1/config", `{"Kind": "traffic-policy", "Name": "*", "Failover": ["nearest"]}`)
-		changed := "was changed at " + time.Now().UTC().Format("15:04:")
+		changed, warns := "was changed at "+time.Now().UTC().Format("15:04:"), `"Since":"`+time.Now().UTC().Format("2006-01-02T15:04:")
 		f.Insist("fra1", "PUT /v1/agent/check/register", `{"Name": "disk", "TTL": "1h", "Status": "warning"}`)
 		time.Sleep(5 * time.Minute) // the age of both changes when the new server gets them
 		f.Enrol("fra2", trust.Server, "fra")
-		wantStatus(f, "fra2", "", situation.Degraded, changed, `"Earlier":true`) // it does not know since when the check warns
+		wantStatus(f, "fra2", "", situation.Degraded, changed, warns)
 		f.Enrol("ams1", trust.NewDatacenter, "ams")
 		wantStatus(f, "ams1", "", situation.Healthy, "was copied from the primary datacenter at")
 	})
