@@ -164,7 +164,7 @@ func lookups(server, client *agent) (all []operation) {
 		want                    mark
 	}{
 		{"tag", "udp", "v1.s1.service.consul", dns.TypeA, 500, addresses(2)},
-		{"unknown name", "udp", "none.service.consul", dns.TypeA, 500, addresses(0)},
+		{"unknown name", "udp", "none.service.consul", dns.TypeA, 500, has("[]")},
 		{"ANY", "udp", "s1.service.consul", dns.TypeANY, 500, addresses(3)},
 		{"node TXT", "udp", "n1.node.consul", dns.TypeTXT, 500, has("rack=r1")},
 		{"SOA", "udp", "consul", dns.TypeSOA, 500, has("\tSOA\t")},
