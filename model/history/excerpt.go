@@ -202,14 +202,13 @@ func (e *Excerpt) Fill(q Window, peer *Excerpt) {
 	if len(filled) == 0 {
 		return
 	}
-	unsure := func(c *Change) bool { return c.Inexact || c.Kind.IsObserved() }
 	closed := slices.DeleteFunc(slices.Clone(wanted), func(g Gap) bool { return len(without([]Gap{g}, filled)) > 0 })
 	e.Changes = slices.DeleteFunc(e.Changes, func(c *Change) bool {
 		return (c.Inexact && inGaps(closed, c.At, 0)) || (!c.Inexact && c.Kind.IsObserved() && inGaps(filled, c.At, 0))
 	})
 	for _, c := range peer.Changes {
 		missed := inGaps(filled, c.At, observerLag) || (c.Kind == Name && !inGaps(wanted, c.At, observerLag))
-		if c.Kind.IsHealth() && missed && (!unsure(c) || !inGaps(peer.Gaps, c.At.Add(time.Nanosecond), 0)) {
+		if c.Kind.IsHealth() && missed && (!c.Kind.IsObserved() || !inGaps(peer.Gaps, c.At.Add(time.Nanosecond), 0)) {
 			e.Changes = append(e.Changes, c)
 		}
 	}
@@ -253,8 +252,8 @@ func withoutRepeats(rows []*Change) []*Change {
 	})
 }
 
-// withoutSuperseded drops the inexact rows, among sorted ones, whose transition another server has seen. Such a row of a check is dated at
-// the beginning of its gap, and any other at the end.
+// withoutSuperseded drops the sorted rows with which a server has caught up after a gap, if another row has their transition. Such a row
+// of a check is dated at the beginning of its gap, and any other at the end.
 func withoutSuperseded(rows []*Change) []*Change {
 	previous, superseded := map[subject]*Change{}, map[*Change]bool{}
 	for _, c := range rows {
@@ -262,7 +261,7 @@ func withoutSuperseded(rows []*Change) []*Change {
 		case last == nil:
 		case c.Kind == Check && last.Inexact && !c.Inexact && c.From != last.To:
 			superseded[last] = true
-		case c.Kind.IsObserved() && c.Inexact && last.sameState(c):
+		case c.Kind.IsObserved() && last.sameState(c), c.Kind == Check && c.Inexact && last.To == c.To:
 			superseded[c] = true
 		}
 		previous[c.subject()] = c

@@ -257,7 +257,8 @@ func TestSharedGap(t *testing.T) {
 	b.set("db", catalog.Passing)
 	b.pass(time.Second)
 	l, peer = b.start(own), b.start(theirs)
-	for _, e := range []*Excerpt{read(l, Window{}, peer), read(peer, Window{}, l)} {
+	b.pass(time.Minute)
+	for _, e := range []*Excerpt{read(l, Window{}, peer), read(peer, Window{}, l), read(b.start(nil), Window{}, l, peer)} {
 		if got := chain(e, "db"); got != "critical ~passing" {
 			t.Errorf("got %q, want the failure and its end", got)
 		}
@@ -296,6 +297,24 @@ func TestNewServerKeepsAgeOfOutage(t *testing.T) {
 	from := b.now
 	peer, l := meet(), meet()
 	wantFailure(t, read(l, Window{At: b.now}, peer), from, time.Time{})
+}
+
+func TestNewPeerAddsNoElection(t *testing.T) {
+	b := newBench()
+	elect := func(l *Log) {
+		l.Observe(Change{At: b.now, Kind: Leader, Verb: Elected, Name: "s1", To: catalog.Passing})
+	}
+	l := b.start(nil)
+	elect(l)
+	b.pass(time.Minute)
+	own := b.stop(l)
+	b.pass(time.Minute)
+	peer := b.start(nil)
+	elect(peer)
+	b.pass(time.Minute)
+	if got := chain(read(b.start(own), Window{}, peer), "s1"); got != "passing" {
+		t.Errorf("got %q, want one election", got)
+	}
 }
 
 func TestNameVanishesInGap(t *testing.T) {
