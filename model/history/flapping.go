@@ -7,7 +7,7 @@ import (
 	"consul.internal/model/catalog"
 )
 
-// A check flaps from its sixth transition within an hour that follows two short states. One row then stands for all further transitions,
+// A check flaps from its sixth transition within an hour that follows two short states. One row then replaces all further transitions,
 // until a state has lasted a minute. That state gets the closing row, with its own time and output, and with the count. So every state of a
 // minute keeps its times. For example, a check that changes every 10 s for a day leaves seven rows.
 
@@ -20,7 +20,7 @@ const (
 // transitions holds the times of a check's last transitions, oldest first.
 type transitions [foldAfter]time.Time
 
-// fold is what is known of a flapping check.
+// fold holds the state of a flapping check.
 type fold struct {
 	last  *Change
 	count int

@@ -15,7 +15,7 @@ import (
 const (
 	// GoneFor is how long a name without any registered instance counts as failing.
 	GoneFor = time.Hour
-	// maxAhead is how far a leader's clock may be ahead before a server dates the entries by its own.
+	// maxAhead is how far a leader's clock may be ahead before a server uses its own clock for the entries.
 	maxAhead = time.Minute
 	maxGaps  = 1000
 )

@@ -95,7 +95,7 @@ func (l *Log) allGaps() []Gap {
 	return gaps
 }
 
-// Load adds the lines of the file, and must precede all changes. An empty line stands for a damaged one. The server is known to have
+// Load adds the lines of the file, and must precede all changes. An empty Line marks a damaged one. The server is known to have
 // saved all rows up to the time alive, which may be zero.
 func (l *Log) Load(lines iter.Seq[Line], alive time.Time) {
 	l.mu.Lock()
